@@ -5,13 +5,18 @@
 
 mod arch;
 mod archive;
+mod auditable;
 mod chart;
 mod completion;
 mod deb;
 mod envtest;
 mod files;
 mod image;
+mod layout;
 mod parts;
+mod paths;
+pub(crate) mod release;
+mod rpm;
 #[cfg(test)]
 mod tests;
 mod toolchain;
@@ -31,6 +36,9 @@ use files::{Files, Manuals};
 use image::Image;
 use toolchain::Toolchain;
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The file with the checksums of all others.
+const SUMS: &str = "SHA256SUMS";
 /// Cargo's profile for releases.
 const PROFILE: &str = "dist";
 /// Where `python3 -m http.server` serves a directory.
@@ -144,7 +152,7 @@ pub(crate) fn run(options: Options) -> Result<bool> {
     }
     let release = Release {
         etcd: etcd_version(&binaries[&host])?,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: VERSION.to_owned(),
         time: commit_time(&root)?,
         url: options.url.as_deref().unwrap_or(LOCAL_URL).trim_end_matches('/').to_owned(),
         root,
@@ -152,7 +160,7 @@ pub(crate) fn run(options: Options) -> Result<bool> {
     let manuals = Manuals::printed_by(&binaries[&host])?;
     let mut all = Vec::new();
     for arch in arches {
-        let binary = fs::read(&binaries[&arch]).with_context(|| binaries[&arch].display().to_string())?;
+        let binary = auditable::embed(&release.root, arch, &binaries[&arch])?;
         all.push(Files { arch, binary, manuals: manuals.clone() });
     }
     for path in &make(&release, &all, &out)? {
@@ -186,6 +194,7 @@ fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {
         written.extend([
             (format!("mainstay-{version}-linux-{arch}.tar.gz"), archive::tarball(release, files)?),
             (format!("mainstay_{version}_{arch}.deb"), deb::mainstay(release, files)?),
+            rpm::mainstay(release, files)?,
             (format!("mainstay-{version}-linux-{arch}.image.tar"), image.archive(release)?),
         ]);
         images.push(image);
@@ -196,15 +205,17 @@ fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {
     let arches: Vec<Arch> = all.iter().map(|files| files.arch).collect();
     written.extend([
         (format!("mainstay-etcd_{version}_all.deb"), deb::etcd(release)?),
-        (format!("mainstay-chart-{version}.tgz"), chart::package(release)?),
+        rpm::etcd(release)?,
+        ("compose.yaml".to_owned(), release.fill("packaging/compose.yaml")?.into_bytes()),
+        (chart::file_name(version), chart::package(release)?),
         (format!("mainstay-{version}.cdx.json"), parts::list(release, &arches)?),
     ]);
     written.extend(envtest::files(release, all)?);
     let mut sums = String::new();
     for (name, content) in &written {
-        sums.push_str(&format!("{}  {name}\n", hex(&Sha256::digest(content))));
+        sums.push_str(&format!("{}  {name}\n", sha256(content)));
     }
-    written.push(("SHA256SUMS".to_owned(), sums.into_bytes()));
+    written.push((SUMS.to_owned(), sums.into_bytes()));
     let mut paths = Vec::new();
     for (name, content) in written {
         let path = out.join(name);
@@ -236,9 +247,31 @@ fn etcd_version(binary: &Path) -> Result<String> {
 
 /// Runs the binary and returns its standard output.
 fn printed(binary: &Path, words: &[&str]) -> Result<String> {
-    let output = Command::new(binary).args(words).output().with_context(|| binary.display().to_string())?;
-    ensure!(output.status.success(), "{} {}: {}", binary.display(), words.join(" "), output.status);
+    output(Command::new(binary).args(words))
+}
+
+/// Asks the Rust compiler.
+fn rustc(words: &[&str]) -> Result<String> {
+    let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
+    Ok(printed(Path::new(&rustc), words)?.trim_end().to_owned())
+}
+
+/// Returns the standard output of a command. If it fails, the error has its messages.
+fn output(command: &mut Command) -> Result<String> {
+    let words = [command.get_program()].into_iter().chain(command.get_args());
+    let line = words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
+    let output = command.output().with_context(|| format!("cannot run {line}"))?;
+    ensure!(
+        output.status.success(),
+        "{line}: {}\n{}",
+        output.status,
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(String::from_utf8(output.stdout)?)
+}
+
+fn sha256(content: &[u8]) -> String {
+    hex(&Sha256::digest(content))
 }
 
 fn hex(bytes: &[u8]) -> String {

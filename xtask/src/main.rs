@@ -3,7 +3,7 @@
 //! `cargo xtask changed [BASE]`, `cargo xtask fuzz [--minutes M] [--seconds N] [--target NAME]`,
 //! `cargo xtask sim --seed N | --hours H | --minutes M`,
 //! `cargo xtask instructions [--write]`, `cargo xtask bench`, `cargo xtask dist`,
-//! `cargo xtask train`, `cargo xtask kube-tables [--check]`.
+//! `cargo xtask release`, `cargo xtask train`, `cargo xtask kube-tables [--check]`.
 //!
 //! For fuzzing, Cargo also calls this program in place of rustc: see [`instrument`].
 
@@ -59,13 +59,23 @@ usage: cargo xtask bench failover [FLAGS]
 
 usage: cargo xtask dist [--out FOLDER] [--arch LIST] [--binary FILE]... [--profile NAME] [--url URL]
 
-  makes the files of a release: tarball, Debian packages, container image, chart, list of parts, checksums
+  makes the files of a release: tarball, Debian packages, RPMs, container image, compose file, chart, list of parts, checksums
 
   --out FOLDER    where they go; target/packages if not given
   --arch LIST     amd64, arm64, or both with a comma; if not given, those of --binary, or all that this machine can build
   --binary FILE   packs this binary instead of building one; once for each architecture
   --profile NAME  builds with this profile of Cargo, for tests; dist if not given
   --url URL       where FOLDER will be served, for the index of setup-envtest; http://127.0.0.1:8000 if not given
+
+usage: cargo xtask release [--key KEY] [--registry ADDRESS] [--built FOLDER]... [--out FOLDER] [--arch LIST] [--profile NAME] [--url URL]
+
+  runs dist here and in a new clone, and fails unless the files are equal: see docs/testing-long.md
+
+  --key KEY       signs with this key of cosign, whose password is in COSIGN_PASSWORD
+  --registry ADDRESS
+                  pushes and signs ADDRESS/mainstay and ADDRESS/charts/mainstay; without TLS only if it begins with http://
+  --built FOLDER  takes these files of dist instead of a build; once or twice
+  --out FOLDER    an empty folder for the files; target/mainstay-VERSION if not given
 
 usage: cargo xtask train
 
@@ -89,6 +99,9 @@ fn main() -> ExitCode {
         Some((command, rest)) if command == "sim" => Some(sim::run(rest)),
         Some((command, [])) if command == "train" => Some(train::run()),
         Some((command, rest)) if command == "dist" => dist::Options::parse(rest).map(dist::run),
+        Some((command, rest)) if command == "release" => {
+            dist::release::Options::parse(rest).map(dist::release::run)
+        }
         Some((command, [part, flags @ ..])) if command == "bench" && part == "failover" => {
             Some(bench::failover(flags))
         }

@@ -53,6 +53,14 @@ impl Arch {
         }
     }
 
+    /// The name in RPMs.
+    pub(crate) fn machine(self) -> &'static str {
+        match self {
+            Arch::Amd64 => "x86_64",
+            Arch::Arm64 => "aarch64",
+        }
+    }
+
     /// Rust's target.
     pub(crate) fn target(self) -> &'static str {
         match self {

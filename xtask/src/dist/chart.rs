@@ -1,6 +1,6 @@
 //! Packs the Helm chart into an archive for `helm install`.
 
-use std::{fs, path::Path};
+use std::{fs, io, path::Path};
 
 use anyhow::{Context, Result, ensure};
 
@@ -19,6 +19,18 @@ pub(crate) fn package(release: &Release) -> Result<Vec<u8>> {
         ensure!(about.lines().any(|other| other == line), "packaging/chart/Chart.yaml lacks the line {line}");
     }
     gzip(&tar(&tree, "mainstay/", release.time)?)
+}
+
+pub(crate) fn file_name(version: &str) -> String {
+    format!("mainstay-chart-{version}.tgz")
+}
+
+/// Returns the `Chart.yaml` of a packed chart as JSON.
+pub(crate) fn about(packed: &[u8]) -> Result<Vec<u8>> {
+    let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(packed));
+    let file = archive.entries()?.flatten().find(|file| *file.path_bytes() == *b"mainstay/Chart.yaml");
+    let text = io::read_to_string(file.context("the chart has no Chart.yaml")?)?;
+    Ok(serde_json::to_vec(&serde_saphyr::from_str::<serde_json::Value>(&text)?)?)
 }
 
 fn add(release: &Release, folder: &Path, prefix: &str, tree: &mut Tree) -> Result<()> {

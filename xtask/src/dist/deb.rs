@@ -11,51 +11,24 @@ use anyhow::{Context, Result};
 use super::{
     Release,
     archive::{Entry, Tree, gzip, tar},
-    files::{API_SERVER_LINK, Files, LINKS, page_of},
+    files::Files,
+    layout,
 };
 
 /// Creates the package with the binary, its systemd unit, configuration, manual pages and completions.
 pub(crate) fn mainstay(release: &Release, files: &Files) -> Result<Vec<u8>> {
-    let mut data = Tree::new();
-    data.insert("usr/bin/mainstay".into(), Entry::File(0o755, files.binary.clone()));
-    // Not on the path, where packages of Kubernetes and etcd have these names. Envtest takes the directory as it is.
-    for name in ["etcd", API_SERVER_LINK] {
-        data.insert(format!("usr/lib/mainstay/{name}"), Entry::Link("../../bin/mainstay".into()));
-    }
-    for (name, page) in &files.manuals.pages {
-        data.insert(format!("usr/share/man/man1/{name}.gz"), Entry::File(0o644, gzip(page)?));
-    }
-    for (shell, name, script) in &files.manuals.completions {
-        // Debian's etcd packages contain no completions, so there is no conflict, whichever package provides
-        // the commands.
-        let folder = match *shell {
-            "bash" => "usr/share/bash-completion/completions",
-            "zsh" => "usr/share/zsh/vendor-completions",
-            _ => "usr/share/fish/vendor_completions.d",
-        };
-        data.insert(format!("{folder}/{name}"), Entry::File(0o644, script.clone()));
-    }
-    let texts = [
-        ("mainstay.service", "usr/lib/systemd/system/mainstay.service"),
-        ("default", "etc/default/mainstay"),
-        ("etcd.conf.yml", "etc/mainstay/etcd.conf.yml"),
-    ];
-    package(release, "mainstay", files.arch.name(), data, &texts)
+    let data = layout::mainstay(release, files, "usr/share/zsh/vendor-completions")?;
+    package(release, "mainstay", files.arch.name(), data, &[])
 }
 
 /// Creates the package that provides etcd's command and service names.
 pub(crate) fn etcd(release: &Release) -> Result<Vec<u8>> {
-    let mut data = Tree::new();
-    for name in LINKS {
-        data.insert(format!("usr/bin/{name}"), Entry::Link("mainstay".into()));
-        data.insert(format!("usr/share/man/man1/{name}.1.gz"), Entry::Link(format!("{}.gz", page_of(name))));
-    }
     let files = [
         ("etcd.service", "usr/lib/systemd/system/etcd.service"),
         ("etcd.service", "usr/share/mainstay-etcd/etcd.service"),
         ("default", "etc/default/etcd"),
     ];
-    package(release, "mainstay-etcd", "all", data, &files)
+    package(release, "mainstay-etcd", "all", layout::etcd(), &files)
 }
 
 /// Adds the files in `packaging/deb/NAME` to the data, and packs everything with the scripts in the same directory.

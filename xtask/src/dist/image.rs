@@ -7,14 +7,13 @@
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::{
     Release,
     arch::Arch,
     archive::{Entry, Tree, gzip, tar},
     files::{API_SERVER_LINK, Files, LINKS},
-    hex,
+    sha256,
 };
 
 /// The user `etcd` is for members in the Helm chart. In kubeadm's static pod, `etcd` runs as root.
@@ -73,6 +72,17 @@ pub(crate) fn multi_arch(release: &Release, images: &[Image]) -> Result<Vec<u8>>
     tar(&layout(release, descriptor(INDEX, &platforms), blobs)?, "", release.time)
 }
 
+/// Returns a packed chart in the form in which Helm keeps it in a registry, as a single file.
+pub(crate) fn of_chart(about: &[u8], packed: &[u8]) -> Result<Vec<u8>> {
+    let manifest = serde_json::to_vec(&json!({
+        "schemaVersion": 2,
+        "mediaType": MANIFEST,
+        "config": descriptor("application/vnd.cncf.helm.config.v1+json", about),
+        "layers": [descriptor("application/vnd.cncf.helm.chart.content.v1.tar+gzip", packed)],
+    }))?;
+    tar(&untagged_layout(descriptor(MANIFEST, &manifest), [&manifest, about, packed])?, "", 0)
+}
+
 /// The files of an image layout in which the blob `tagged` carries the release's tag.
 fn layout<'a>(
     release: &Release,
@@ -83,10 +93,14 @@ fn layout<'a>(
         "io.containerd.image.name": format!("docker.io/library/{}", name(release)),
         "org.opencontainers.image.ref.name": release.version,
     });
+    untagged_layout(tagged, blobs)
+}
+
+fn untagged_layout<'a>(top: Value, blobs: impl IntoIterator<Item = &'a [u8]>) -> Result<Tree> {
     let mut tree: Tree =
         blobs.into_iter().map(|content| (blob(content), Entry::File(0o644, content.to_vec()))).collect();
     tree.insert("oci-layout".into(), file(&json!({"imageLayoutVersion": "1.0.0"}))?);
-    tree.insert("index.json".into(), file(&index(vec![tagged]))?);
+    tree.insert("index.json".into(), file(&index(vec![top]))?);
     Ok(tree)
 }
 
@@ -160,7 +174,7 @@ fn file(value: &Value) -> Result<Entry> {
 }
 
 fn digest(content: &[u8]) -> String {
-    format!("sha256:{}", hex(&Sha256::digest(content)))
+    format!("sha256:{}", sha256(content))
 }
 
 fn blob(content: &[u8]) -> String {

@@ -1,23 +1,30 @@
 //! Lists the crates in the binary as an SBOM in CycloneDX 1.6 format.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::{Release, arch::Arch};
+use super::{Release, arch::Arch, output};
 
 /// Returns the crates that are linked into `mainstay` for any of the architectures, as resolved by Cargo.
 pub(crate) fn list(release: &Release, arches: &[Arch]) -> Result<Vec<u8>> {
-    let output = crate::cargo()
-        .args(["metadata", "--locked", "--format-version", "1"])
-        .args(arches.iter().flat_map(|arch| ["--filter-platform", arch.target()]))
-        .current_dir(&release.root)
-        .output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Value = serde_json::from_slice(&output.stdout)?;
+    let metadata = metadata(&release.root, arches)?;
     let document = document(release, &metadata).context("cargo metadata has another form")?;
     Ok(serde_json::to_vec_pretty(&document)?)
+}
+
+pub(super) fn metadata(root: &Path, arches: &[Arch]) -> Result<Value> {
+    let text = output(
+        crate::cargo()
+            .args(["metadata", "--locked", "--format-version", "1"])
+            .args(arches.iter().flat_map(|arch| ["--filter-platform", arch.target()]))
+            .current_dir(root),
+    )?;
+    Ok(serde_json::from_str(&text)?)
 }
 
 fn document(release: &Release, metadata: &Value) -> Option<Value> {

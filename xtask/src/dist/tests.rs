@@ -89,16 +89,11 @@ fn packages_have_what_dpkg_reads() {
     }
 }
 
-/// After users return to Debian's etcd-server, its data is in the same directory, so purging our package must
-/// not delete it.
 #[test]
-fn a_purge_leaves_the_data_of_another_etcd() {
+fn a_purge_leaves_the_data_of_etcd() {
     let script = String::from_utf8(release().read("packaging/deb/mainstay-etcd/postrm").unwrap()).unwrap();
     // Runs the script in a temporary root directory, with only `rm` on the PATH.
-    let script = script
-        .replace("/run/systemd/system", "ROOT/systemd")
-        .replace("/usr/bin/etcd", "ROOT/etcd")
-        .replace("/var/lib/etcd", "ROOT/data");
+    let script = script.replace("/run/systemd/system", "ROOT/systemd").replace("/var/lib/etcd", "ROOT/data");
     assert!(!script.contains(" /"), "it names other places: {script}");
     let root = tempfile::tempdir().unwrap();
     let programs = root.path().join("bin");
@@ -106,18 +101,10 @@ fn a_purge_leaves_the_data_of_another_etcd() {
     fs::create_dir(&programs).unwrap();
     std::os::unix::fs::symlink("/bin/rm", programs.join("rm")).unwrap();
     fs::create_dir(&data).unwrap();
-    fs::write(root.path().join("etcd"), "of Debian").unwrap();
-    let purge = || {
-        let script = script.replace("ROOT", root.path().to_str().unwrap());
-        let mut shell = Command::new("/bin/sh");
-        let ended = shell.args(["-c", &script, "postrm", "purge"]).env("PATH", &programs).output().unwrap();
-        assert!(ended.status.success(), "{ended:?}");
-    };
-    purge();
-    assert!(data.exists());
-    fs::remove_file(root.path().join("etcd")).unwrap();
-    purge();
-    assert!(!data.exists());
+    let script = script.replace("ROOT", root.path().to_str().unwrap());
+    let mut shell = Command::new("/bin/sh");
+    let ended = shell.args(["-c", &script, "postrm", "purge"]).env("PATH", &programs).output().unwrap();
+    assert!(ended.status.success() && data.exists(), "{ended:?}");
 }
 
 /// The two services conflict. If the script started `etcd.service`, systemd would stop the service that has the data
@@ -127,7 +114,7 @@ fn the_names_of_etcd_do_not_stop_a_running_member() {
     // Shell functions replace all programs that would change the machine. `systemctl` prints its arguments.
     const PROGRAMS: &str = r#"
         getent() { :; }; mkdir() { :; }; chown() { :; }; chmod() { :; }; install() { :; }
-        timeout() { shift; "$@"; }
+        timeout() { [ "$2" = deb-systemd-invoke ] && shift 2 && systemctl "$@"; }
         systemctl() { echo "$*"; case "$*" in "is-active --quiet $RUNS") ;; is-*) return 1 ;; esac; }
     "#;
     let script = String::from_utf8(release().read("packaging/deb/mainstay-etcd/postinst").unwrap()).unwrap();
@@ -205,8 +192,9 @@ fn each_architecture_has_its_files_and_they_are_equal_each_time() {
     let (old, added): (Vec<_>, Vec<_>) = both.keys().partition(|name| one.contains_key(*name));
     let of_amd64 =
         ["mainstay-V-linux-amd64.image.tar", "mainstay-V-linux-amd64.tar.gz", "mainstay_V_amd64.deb"];
-    assert!(old.len() == 9 && of_amd64.iter().all(|name| one[*name] == both[*name]), "{old:?}");
+    assert!(old.len() == 12 && of_amd64.iter().all(|name| one[*name] == both[*name]), "{old:?}");
     let of_arm64 = [
+        "mainstay-V-1.aarch64.rpm",
         "mainstay-V-linux-arm64.envtest.tgz",
         "mainstay-V-linux-arm64.image.tar",
         "mainstay-V-linux-arm64.tar.gz",
@@ -260,6 +248,24 @@ fn the_list_contains_linked_crates() {
         list["components"].as_array().unwrap().iter().map(|part| part["name"].as_str().unwrap()).collect();
     assert!(names.contains(&"rustls") && names.contains(&"node"), "{names:?}");
     assert!(!names.contains(&"proptest"), "only tests use it");
+}
+
+#[test]
+fn the_embedded_list_tells_linked_crates_from_tools() {
+    let list = auditable::list(&release().root, Arch::Amd64).unwrap();
+    let packages = list["packages"].as_array().unwrap();
+    let index = |name: &str| packages.iter().position(|package| package["name"] == name);
+    let of = |name| &packages[index(name).unwrap()];
+    for (name, source, kind) in [
+        ("rustls", "crates.io", "runtime"),
+        ("node", "local", "runtime"),
+        ("cc", "crates.io", "build"),
+        ("prost-derive", "crates.io", "build"),
+    ] {
+        assert!(of(name)["source"] == source && of(name)["kind"] == kind, "{}", of(name));
+    }
+    assert!(of("rustls")["dependencies"].as_array().unwrap().contains(&index("ring").into()));
+    assert_eq!(index("proptest"), None);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-use super::{Guidance, PROFILE, TRAINING, arch::Arch, printed};
+use super::{Guidance, PROFILE, TRAINING, arch::Arch, paths, rustc};
 
 /// Moves the blocks that the profile shows as cold out of their functions, and orders the rest by use. A request runs
 /// much code once, so its cost depends on how many pages and cache lines that code occupies. Only the last crate needs
@@ -54,16 +54,18 @@ impl Toolchain {
         Ok(Toolchain { arch, cross_compiler })
     }
 
-    /// Builds the static binary without the paths of this machine in it.
+    /// Builds the static binary without the time or the paths of this machine in it.
     pub(crate) fn build(&self, root: &Path, profile: &str, guidance: Guidance) -> Result<PathBuf> {
         let target = self.arch.target();
-        let home =
-            env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")))?;
-        let mut flags = vec![
-            "-Ctarget-feature=+crt-static".to_owned(),
-            format!("--remap-path-prefix={}=mainstay", root.display()),
-            format!("--remap-path-prefix={home}=cargo"),
-        ];
+        let renamed = paths::renamed(root, self.arch)?;
+        let remaps: Vec<String> = renamed.iter().map(|pair| format!("--remap-path-prefix={pair}")).collect();
+        let c_flags: Vec<String> = renamed
+            .iter()
+            .map(|pair| format!("'-ffile-prefix-map={}'", pair.replace('\'', r"'\''")))
+            .collect();
+        let mut flags = vec!["-Ctarget-feature=+crt-static".to_owned()];
+        // Cargo hashes flags into the names of files and directories, unless one of them renames a path.
+        flags.extend_from_slice(&remaps);
         flags.push(match self.arch {
             // With full RELRO, rustc calls other crates through the global offset table. Direct calls are cheaper when
             // the caches are cold. The linker still makes the table read-only, because it gets `-z now`.
@@ -95,6 +97,13 @@ impl Toolchain {
             .args(["--ignore-rust-version", "--bin", "mainstay", "--"])
             .args(self.link_arguments(root)?.iter().map(|argument| format!("-Clink-arg={argument}")))
             .args(layout)
+            // These arguments have a hash of their own, and have paths for arm64.
+            .args(remaps)
+            .env(format!("CFLAGS_{}", target.replace('-', "_")), c_flags.join(" "))
+            .env("CC_SHELL_ESCAPED_FLAGS", "1")
+            // mimalloc contains the time of its compilation. Cargo would not compile it again for that of a new commit.
+            .env("SOURCE_DATE_EPOCH", "0")
+            .env("CARGO_INCREMENTAL", "0")
             .env("MAINSTAY_KUBE_DESCRIPTIONS", crate::kube_tables::write_descriptions(root)?)
             .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
             .current_dir(root)
@@ -124,9 +133,7 @@ impl Toolchain {
 
 /// Where Rust's standard library for an architecture is, if it is installed.
 fn libraries(arch: Arch) -> Result<PathBuf> {
-    let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
-    let path = printed(Path::new(&rustc), &["--print", "target-libdir", "--target", arch.target()])?;
-    Ok(path.trim_end().into())
+    Ok(rustc(&["--print", "target-libdir", "--target", arch.target()])?.into())
 }
 
 fn linker_variable(arch: Arch) -> String {

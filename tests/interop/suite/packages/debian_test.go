@@ -59,11 +59,7 @@ type debian struct {
 // TestDebian installs the package in a minimal Debian system. It tests the start, an upgrade under
 // load, removal and purge, and then the same for the package that replaces Debian's etcd packages.
 func TestDebian(t *testing.T) {
-	base := os.Getenv(debianEnv)
-	if base == "" {
-		harness.Missing(t, debianEnv+" is not set (docs/testing-interop.md)")
-	}
-	needsRoot(t)
+	base := debianBase(t)
 	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
 	if !harness.Inside(t) {
 		return
@@ -71,7 +67,6 @@ func TestDebian(t *testing.T) {
 	system := startDebian(t, base)
 	system.add(package1, "mainstay.deb")
 	system.add(names, "names.deb")
-	ctx := harness.Context(t, 10*limit)
 
 	system.run("apt-get install --yes ./mainstay.deb")
 	if out := system.run("systemctl is-active mainstay || true"); out != "inactive\n" {
@@ -84,17 +79,9 @@ func TestDebian(t *testing.T) {
 	system.run(`grep -x 'auto-compaction-retention: "1h"' /etc/mainstay/etcd.conf.yml && sed -i 's/"1h"/"0"/' /etc/mainstay/etcd.conf.yml`)
 
 	// The next package has the same files and a newer version.
-	system.run(`dpkg-deb -R mainstay.deb new && sed -i 's/^Version: .*/&+next/' new/DEBIAN/control && dpkg-deb -b new next.deb`)
-	before := system.run("systemctl show -P MainPID mainstay")
-	written := system.underLoad(ctx, func() { system.run("dpkg -i next.deb") })
-	if after := system.run("systemctl show -P MainPID mainstay"); after == before || after == "0\n" {
-		t.Errorf("process %s was not replaced: %s", before, after)
-	}
-	if found := system.run("mainstay etcdctl get --prefix load/ --count-only --write-out fields | grep Count"); !strings.HasSuffix(found, fmt.Sprintf(" %d\n", written)) {
-		t.Errorf("%d writes were acknowledged, but there are %s", written, found)
-	}
+	system.run(`dpkg-deb -R mainstay.deb new && sed -i 's/^Version: .*/&+next/' new/DEBIAN/control && dpkg-deb -Znone -b new next.deb`)
+	system.upgrade("dpkg -i next.deb")
 	system.run(`grep -x 'auto-compaction-retention: "0"' /etc/mainstay/etcd.conf.yml`)
-	t.Logf("%d writes during the upgrade", written)
 
 	system.run("dpkg -r mainstay && test -d /var/lib/mainstay/default && ! systemctl is-active mainstay")
 	system.run("dpkg -i mainstay.deb && systemctl enable --now mainstay && mainstay etcdctl get k | grep v")
@@ -102,17 +89,13 @@ func TestDebian(t *testing.T) {
 
 	system.run("dpkg -i mainstay.deb names.deb && systemctl is-active etcd && etcdctl put k v && etcdutl version && test -f /usr/share/man/man1/etcd.1.gz && test -d /var/lib/etcd/default/member")
 	system.run("grep -x ETCD_AUTO_COMPACTION_RETENTION=1h /etc/default/etcd")
-	system.run("dpkg -P mainstay-etcd mainstay && ! test -e /var/lib/etcd && ! getent passwd etcd")
+	system.run("dpkg -P mainstay-etcd mainstay && test -d /var/lib/etcd/default/member && getent passwd etcd")
 }
 
 // TestDebianOverEtcd installs both packages while Debian's etcd packages are installed and their
 // service is running.
 func TestDebianOverEtcd(t *testing.T) {
-	base := os.Getenv(debianEnv)
-	if base == "" {
-		harness.Missing(t, debianEnv+" is not set (docs/testing-interop.md)")
-	}
-	needsRoot(t)
+	base := debianBase(t)
 	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
 	for name, install := range map[string]string{"dpkg": "dpkg -i", "apt": "apt-get install --yes"} {
 		t.Run(name, func(t *testing.T) {
@@ -127,9 +110,36 @@ func TestDebianOverEtcd(t *testing.T) {
 			system.run("! grep ^ETCD_AUTO_COMPACTION /etc/default/etcd")
 			system.run("systemctl is-enabled etcd && systemctl cat etcd | grep Mainstay && systemctl is-active etcd")
 			system.run("systemctl restart etcd && etcdctl get k | grep -x v && etcdctl put k w && etcd --version | grep Mainstay")
-			system.run("dpkg -r mainstay-etcd && ! test -e /usr/lib/systemd/system/etcd.service")
+			system.run("dpkg -P mainstay-etcd && test -f /var/lib/etcd/default/member/snap/db && ! test -e /usr/lib/systemd/system/etcd.service")
 		})
 	}
+}
+
+// TestDebianPolicy has a policy-rc.d that forbids packages to start or stop any service.
+func TestDebianPolicy(t *testing.T) {
+	base := debianBase(t)
+	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
+	if !harness.Inside(t) {
+		return
+	}
+	system := startDebian(t, base)
+	system.add(package1, "mainstay.deb")
+	system.add(names, "names.deb")
+	system.run(`printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d`)
+	system.run("dpkg -i mainstay.deb names.deb && ! systemctl is-active etcd && systemctl start etcd")
+	system.keepsRunning("etcd", "dpkg -i mainstay.deb names.deb && dpkg -P mainstay-etcd")
+	system.run("systemctl stop etcd && systemctl start mainstay")
+	system.keepsRunning("mainstay", "dpkg -i mainstay.deb && dpkg -P mainstay && test -d /var/lib/mainstay/default/member")
+}
+
+func debianBase(t *testing.T) string {
+	t.Helper()
+	base := os.Getenv(debianEnv)
+	if base == "" {
+		harness.Missing(t, debianEnv+" is not set (docs/testing-interop.md)")
+	}
+	needsRoot(t)
+	return base
 }
 
 // startDebian starts the system. Its changes are written to a temporary directory.
@@ -181,8 +191,32 @@ func (d *debian) run(script string) string {
 
 func (d *debian) command(script string) *exec.Cmd {
 	cmd := exec.Command("nsenter", "--target="+d.init, "--all", "--root", "--wd", "--", "sh", "-ec", "cd /root; "+script)
-	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive"}
+	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"}
 	return cmd
+}
+
+// upgrade runs a script under load. It must restart the service mainstay, which must lose no write.
+func (d *debian) upgrade(script string) {
+	d.t.Helper()
+	before := d.run("systemctl show -P MainPID mainstay")
+	written := d.underLoad(harness.Context(d.t, 10*limit), func() { d.run(script) })
+	if after := d.run("systemctl show -P MainPID mainstay"); after == before || after == "0\n" {
+		d.t.Errorf("process %s was not replaced: %s", before, after)
+	}
+	if found := d.run("mainstay etcdctl get --prefix load/ --count-only --write-out fields | grep Count"); !strings.HasSuffix(found, fmt.Sprintf(" %d\n", written)) {
+		d.t.Errorf("%d writes were acknowledged, but there are %s", written, found)
+	}
+	d.t.Logf("%d writes during the upgrade", written)
+}
+
+// keepsRunning runs a script that must neither stop nor restart a service.
+func (d *debian) keepsRunning(service, script string) {
+	d.t.Helper()
+	before := d.run("systemctl show -P MainPID " + service)
+	d.run(script)
+	if after := d.run("systemctl show -P MainPID " + service); after != before || before == "0\n" {
+		d.t.Errorf("%s: the process of %s was %q, and is %q", script, service, before, after)
+	}
 }
 
 // underLoad puts the keys load/1, load/2, ... one after the other until the action has finished, and

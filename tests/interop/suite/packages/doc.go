@@ -1,3 +1,3 @@
 // Package packages installs the files of a release in the same way as users: the image, the chart,
-// the Debian package, and the archive.
+// the Debian packages, the RPMs, the compose file and the archive. It also verifies their signatures.
 package packages
