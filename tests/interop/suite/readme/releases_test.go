@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,7 @@ for n in 1 2 3; do
     --backup-encrypt-to $backup_key --listen-client-urls https://10.0.0.$n:2379 --advertise-client-urls https://10.0.0.$n:2379
     --listen-peer-urls https://10.0.0.$n:2380 --initial-advertise-peer-urls https://10.0.0.$n:2380
     --initial-cluster db1=https://10.0.0.1:2380,db2=https://10.0.0.2:2380,db3=https://10.0.0.3:2380'" > $(settings $n)
-  on $n dpkg ../mainstay_0.1.0_amd64.deb
+  on $n dpkg ../old.deb
 done
 until mainstay health; do sleep 0.2; done
 for user in root db1 db2 db3; do
@@ -89,26 +90,31 @@ func TestReleases(t *testing.T) {
 	proveIsolation(t)
 	y := prepare(t, target)
 	y.functions += packages
-	y.check(os.WriteFile(y.path("mainstay_0.1.0_amd64.deb"), y.wrapper(released), 0o755))
-	y.check(os.WriteFile(y.path("mainstay_1.0.0_amd64.deb"), y.wrapper(target.Path), 0o755))
+	y.check(os.WriteFile(y.path("old.deb"), y.wrapper(released), 0o755))
+	y.check(os.WriteFile(y.path("new.deb"), y.wrapper(target.Path), 0o755))
 	security := withoutEncryption
 	if help, _ := exec.Command(released, "server", "--help").CombinedOutput(); strings.Contains(string(help), "encryption-key-file") {
 		security = withEncryption
 	}
-	y.sh(network + hardware + security + "\nold=./mainstay_0.1.0_amd64.deb" + firstCluster)
+	y.sh(network + hardware + security + "\nold=./old.deb" + firstCluster)
 
 	forth := blockAfter(t, page(t, "upgrade-mainstay"), "## The store")
 	roll, _, _ := strings.Cut(forth, "roll mainstay_")
 	back := roll + blockAfter(t, page(t, "upgrade-mainstay"), "## The way back")
+	file := regexp.MustCompile(`mainstay_\S+_amd64\.deb`)
+	forth, back = file.ReplaceAllString(forth, "new.deb"), file.ReplaceAllString(back, "old.deb")
+	earlier, later := y.releaseOf(released), y.releaseOf(target.Path)
 	stop := y.writeWithoutPause()
-	y.expectReleases("0.1")
+	y.expectMembersOf(released)
 	y.sh(forth)
-	y.expectReleases("1.0.0")
+	y.expectMembersOf(target.Path)
 	y.sh(back)
-	y.expectReleases("0.1")
-	y.sh(tooNew)
+	y.expectMembersOf(released)
+	if earlier == "0.1" {
+		y.sh(tooNew)
+	}
 	y.sh(forth)
-	y.expectReleases("1.0.0")
+	y.expectMembersOf(target.Path)
 	written, longest := stop()
 	t.Logf("%d writes; the longest wait was %v", len(written), longest)
 	if longest > failover {
@@ -116,13 +122,29 @@ func TestReleases(t *testing.T) {
 	}
 	written.check(t, y.readAll())
 	y.checkBackup(written)
-	y.mixForADay()
+	// Until the version is raised, a build has that of the last release.
+	if earlier != later {
+		y.mixForADay(earlier, later)
+	}
 }
 
-func (y *year) expectReleases(release string) {
+// releaseOf returns the release that commands show for members of a binary.
+func (y *year) releaseOf(binary string) string {
+	out, err := exec.Command(binary, "server", "--version").Output()
+	y.check(err)
+	_, rest, _ := strings.Cut(string(out), "Mainstay Version: ")
+	release, _, _ := strings.Cut(rest, "\n")
+	if release == "0.1.0" {
+		return "0.1"
+	}
+	return release
+}
+
+func (y *year) expectMembersOf(binary string) {
 	y.Helper()
+	y.sh(`for n in 1 2 3; do test /proc/$(cat 10.0.0.$n/pid)/exe -ef '` + binary + `'; done`)
 	y.sh(strings.ReplaceAll(`test "$(releases)" = "db1=R db2=R db3=R"
-mainstay status | grep -Fx 'release: R (db1, db2, db3)'`, "R", release))
+mainstay status | grep -Fx 'release: R (db1, db2, db3)'`, "R", y.releaseOf(binary)))
 }
 
 // writeWithoutPause writes as the user shop, and moves to the next member after a failure. The function that it returns
@@ -184,18 +206,18 @@ kill $!`)
 }
 
 // mixForADay leaves one member on the earlier release.
-func (y *year) mixForADay() {
+func (y *year) mixForADay(earlier, later string) {
 	y.sh(`mainstay member ok-to-stop db3 --wait --hold
-on 3 dpkg ../mainstay_0.1.0_amd64.deb
+on 3 dpkg ../old.deb
 await_member 3
 mainstay status > status
-grep -Fx 'release: 0.1 (db3), 1.0.0 (db1, db2)' status
+grep -Fx 'release: ` + earlier + ` (db3), ` + later + ` (db1, db2)' status
 if grep mixed-releases status; then exit 1; fi`)
 	for _, machine := range []string{".", "10.0.0.1", "10.0.0.2", "10.0.0.3"} {
 		y.writeClock(machine, allClocks, 25*3600)
 	}
-	y.sh(`until mainstay status | tr -s ' \n' ' ' | grep 'mixed-releases: .* 0.1 on db3 but 1.0.0 on db'; do sleep 0.5; done
-on 3 dpkg ../mainstay_1.0.0_amd64.deb
+	y.sh(`until mainstay status | tr -s ' \n' ' ' | grep 'mixed-releases: .* ` + earlier + ` on db3 but ` + later + ` on db'; do sleep 0.5; done
+on 3 dpkg ../new.deb
 await_member 3
 while mainstay status | grep mixed-releases; do sleep 0.5; done`)
 }
