@@ -74,7 +74,7 @@ fn write_at(ends: &[End<'_>], now: i64, page: &mut String) {
     const NAME: &str = "mainstay_certificate_end_timestamp_seconds";
     // Writing to a string cannot fail.
     if !ends.is_empty() {
-        let _ = writeln!(page, "# HELP {NAME} The end of the certificate in this flag.\n# TYPE {NAME} gauge");
+        let _ = writeln!(page, "# HELP {NAME} Expiry of the certificate in this flag.\n# TYPE {NAME} gauge");
     }
     for end in ends {
         let _ = writeln!(page, "{NAME}{{holder=\"{}\"}} {}", end.flag, end.validity.not_after);

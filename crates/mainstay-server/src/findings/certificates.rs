@@ -179,7 +179,7 @@ impl Certificates {
             if text.is_empty() {
                 let _ = writeln!(
                     text,
-                    "# HELP {NAME} The earliest end of these certificates.\n# TYPE {NAME} gauge"
+                    "# HELP {NAME} The earliest expiry of these certificates.\n# TYPE {NAME} gauge"
                 );
             }
             let _ = writeln!(text, "{NAME}{{holder=\"{}\"}} {end}", holder.name());
@@ -218,7 +218,7 @@ fn of_files(acceptor: &Acceptor) -> Option<Finding> {
         weight: Weight::Fail,
         what: format!("the files for TLS cannot be used: {}", acceptor.files.error()?),
         at: Vec::new(),
-        why: "the member goes on with the old ones, but a restart would fail".into(),
+        why: "the member continues with the old ones, but a restart would fail".into(),
         next: "put valid files back, which the member's user may read; do not restart it before".into(),
         cure: vec![Step::of(Action::FixCertificates)],
     })

@@ -46,7 +46,7 @@ pub fn help() -> String {
     let lines: String =
         FLAGS.iter().map(|flag| format!("      --{:<28} {}\n", flag.name, flag.help)).collect();
     format!(
-        "\nThe past:\n  mainstay apiserver --from BACKUP --at TIME --write-kubeconfig FILE\n\n{lines}\nOf the other flags, only \
+        "\nPoint-in-time reads:\n  mainstay apiserver --from BACKUP --at TIME --write-kubeconfig FILE\n\n{lines}\nOf the other flags, only \
          --{} can be used with --from.\n",
         SERVER_FLAGS.join(", --")
     )

@@ -40,12 +40,12 @@ impl Holder {
             Holder::Authority => (
                 Kind::AuthorityCertificate,
                 "the authority's certificate",
-                "when it ends, so do all certificates that it has signed",
+                "when it expires, so do all certificates that it has signed",
             ),
             Holder::Client => (
                 Kind::ClientCertificate,
                 "a client's certificate",
-                "that client cannot connect after its end",
+                "that client cannot connect after it expires",
             ),
         };
         let left = validity.not_after - now;

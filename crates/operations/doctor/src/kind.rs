@@ -77,7 +77,7 @@ table! {
     BackupPlaintext "backup-plaintext" Alerts "the store is encrypted, but its backup is not";
     MemberPlaintext "member-plaintext" Alerts "some members are encrypted, and others are not";
     EncryptionKey "encryption-key" Alerts "the source of a member's key fails, has another key, or a rotation has failed";
-    MemberCertificate "member-certificate" Alerts "a member's certificate ends soon, has ended, or is revoked";
+    MemberCertificate "member-certificate" Alerts "a member's certificate expires soon, has expired, or is revoked";
     AuthorityCertificate "authority-certificate" Alerts "the same for an authority";
     ClientCertificate "client-certificate" Alerts "the same for a client that was connected in the last hour";
     ApiServerCertificate "apiserver-certificate" Alerts "the same for a certificate that [the API server](apiserver.md#generated-certificates) was given; only its own metrics and log show this";
@@ -96,7 +96,7 @@ table! {
     PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
     LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";
     MixedReleases "mixed-releases" Alerts "members have run different releases of Mainstay for more than a day";
-    Panic "panic" Alerts "a call or a task has ended on a bug";
+    Panic "panic" Alerts "a call or a task has panicked";
     ChecksStalled "checks-stalled" Alerts "a member has not finished its checks for two minutes";
     Voters "voters" Advises "there is one voting member, or an even number";
     Zones "zones" Advises "a zone has half of the voting members or more, or a member has no zone";

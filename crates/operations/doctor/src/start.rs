@@ -17,7 +17,7 @@ impl Awaited {
         let (what, next) = match self {
             Awaited::Key => (
                 "the member waits for its encryption key",
-                "make the source of the key work; the member's log has its error. The member then goes on by itself",
+                "make the source of the key work; the member's log has its error. The member then continues by itself",
             ),
             Awaited::Quorum => (
                 "the member has had no quorum since its start",

@@ -132,7 +132,7 @@ impl Vitals {
         found.extend((self.panics > 0).then(|| Finding {
             kind: Kind::Panic,
             weight: Weight::Warn,
-            what: "a call or a task has ended on a bug".into(),
+            what: "a call or a task has panicked".into(),
             at: Vec::new(),
             why: "a part of the member may no longer work".into(),
             next: "keep its standard error for a bug report, and restart it".into(),

@@ -37,7 +37,7 @@ table! {
     GatewayBeta: Member [Client] "POST" "/v3beta/" => AsTheCall,
         "the same";
     Metrics: Member [Client, Metrics] "GET" "/metrics" => Anyone,
-        "counts, sizes and durations; ids of members and of the encryption key; the prefixes and users that have limits; ids of findings, and when certificates end";
+        "counts, sizes and durations; ids of members and of the encryption key; the prefixes and users that have limits; ids of findings, and when certificates expire";
     Health: Member [Client, Metrics] "GET" "/health" => Anyone,
         "whether the member is healthy, and why not";
     Live: Member [Client, Metrics] "GET" "/livez" => Anyone,

@@ -107,8 +107,8 @@ function drawState({ state, seats, others }) {
 function drawLosses(zones) {
   if (zones.length === 0) return [];
   const line = (/** @type {import('./cluster.js').Zone} */ { name, members, may_be_lost }) => h('p', {},
-    h('strong', {}, plain(name)), ' (', plain(members.join(', ')), ') ',
-    h('span', { class: may_be_lost ? null : 'warn' }, may_be_lost ? 'may be lost' : 'must not be lost'));
+    h('strong', {}, plain(name)), ' (', plain(members.join(', ')), '): ',
+    h('span', { class: may_be_lost ? null : 'warn' }, may_be_lost ? 'the cluster tolerates its loss' : 'needed for quorum'));
   return [h('h2', {}, 'Zones'), ...zones.map(line)];
 }
 

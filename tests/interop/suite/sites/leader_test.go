@@ -120,7 +120,7 @@ func TestPriorities(t *testing.T) {
 	accepted := " ETCD_WARNING_QUORUM_ROUND_TRIP=1s"
 	s := startStretched(t, "ETCD_ZONE=east ETCD_LEADER_PRIORITY=1", "ETCD_ZONE=east", "ETCD_UI=true ETCD_ZONE=west ETCD_LEADER_PRIORITY=-1"+accepted)
 	s.leads(0)
-	s.await("status", "zone east (m0, m1) must not be lost zone west (m2) may be lost")
+	s.await("status", "zone east (m0, m1): needed for quorum zone west (m2): the cluster tolerates its loss")
 	s.expect(0, "status -o json", `"zone": "west"`, `"leader_priority": -1`, `"zone_may_be_lost": false`)
 	s.await("doctor", "zone east has 2 of the 3 voting members (m0, m1)")
 

@@ -38,7 +38,7 @@ pub fn check(mut settings: Settings, unused: &[(String, String)], scratch: &Path
         report
     };
     let worker = thread::Builder::new().stack_size(STACK_BYTES).spawn(work)?;
-    worker.join().map_err(|_| io::Error::other("the check has ended on a bug"))
+    worker.join().map_err(|_| io::Error::other("the check has panicked"))
 }
 
 type Files = (Access, BackendTls, Encryption);

@@ -294,7 +294,7 @@ impl Exported {
     }
 }
 
-const HEADS: &[&str] = &["FILE", "FOR", "NAME", "HOSTS", "ENDS"];
+const HEADS: &[&str] = &["FILE", "FOR", "NAME", "HOSTS", "EXPIRES"];
 
 fn row(path: &Path, facts: &Facts) -> Row {
     let days = (facts.ends - now()).div_euclid(DAY);

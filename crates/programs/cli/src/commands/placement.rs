@@ -12,8 +12,8 @@ use crate::output::shown;
 pub(super) fn text(layout: Layout<'_>) -> String {
     let line = |zone: &Zone<'_>| {
         let members: Vec<String> = zone.members.iter().map(|one| one.label()).collect();
-        let verdict = if zone.may_be_lost { "may be lost" } else { "must not be lost" };
-        format!("zone {} ({}) {verdict}\n", shown(zone.name.as_bytes()), members.join(", "))
+        let verdict = if zone.may_be_lost { "the cluster tolerates its loss" } else { "needed for quorum" };
+        format!("zone {} ({}): {verdict}\n", shown(zone.name.as_bytes()), members.join(", "))
     };
     let mut lines: String = layout.zones().iter().map(line).collect();
     let leader_id = Quorum::of(layout.seen).leader;

@@ -59,7 +59,7 @@ pub(crate) async fn run(context: Context) -> Done {
     for bound in server.addresses() {
         let url = format!("http://{bound}/ui/#token={token}");
         let plain = format!(
-            "{}see the cluster at {url}\nThis address reads with your rights: keep it to yourself. Ctrl-C stops it.\n",
+            "{}see the cluster at {url}\nThis address reads with your permissions: keep it to yourself. Ctrl-C stops it.\n",
             context.header()
         );
         output::one(context.format, Row::new([("url", url.as_str().into())], vec![url.clone()]), plain)?;

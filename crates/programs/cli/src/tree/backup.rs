@@ -14,7 +14,7 @@ const FROM: Flag = flag::FROM
 const OR_TO: Flag = flag::TO.help("the same as --from");
 pub(super) const INSTANCE_CREDENTIALS: Flag = flag::INSTANCE_CREDENTIALS
     .help("if the bucket has no other credentials, get them from this instance's metadata service");
-const KEEP: Flag = flag::KEEP.help("full backups to keep; with last=N, any moment since the Nth newest can be restored. points=2d limits that to two \
+const KEEP: Flag = flag::KEEP.help("full backups to keep; with last=N, any point in time since the Nth newest can be restored. points=2d limits that to two \
      days; before that, one point per hour is kept").default("last=5,daily=7,weekly=4").with_commas();
 
 const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
@@ -28,7 +28,7 @@ pub(super) static BACKUP: Command<Run> = Command {
     name: "backup",
     short: "Keep backups of a cluster: every change, within seconds",
     long: "Keep backups of a cluster of etcd or Mainstay. Full backups are snapshots that every etcdutl reads; between \
-           them each change is stored within seconds, so that `mainstay restore` can restore any moment.",
+           them each change is stored within seconds, so that `mainstay restore` can restore any point in time.",
     group: BACKUPS,
     commands: &[&RUN, &NOW, &LIST, &SHOW, &GET, &VERIFY, &DRILL, &PRUNE, &NEW_KEY],
     instead: &[

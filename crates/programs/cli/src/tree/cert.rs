@@ -136,7 +136,11 @@ static SYNC: Command<Run> = Command {
     long: "Merge the revocations of the directory and of the cluster, write the result to both, and check that each member \
            applies it. Run it after a restore, after a revocation without endpoints, or when a member is back.",
     example: "  mainstay cert sync --endpoints db1",
-    flags: &[DIR, flag::FORCE.help("go on although the list has a current member or the last root"), OFFLINE],
+    flags: &[
+        DIR,
+        flag::FORCE.help("continue although the list has a current member or the last root"),
+        OFFLINE,
+    ],
     positional: Positional::Never,
     action: run!(cert::revoke::sync),
     ..Command::NEW
@@ -191,7 +195,7 @@ static FINISH: Command<Run> = Command {
         DIR,
         WITHOUT,
         flag::YES.help(
-            "go on although old certificates are still in the directory, or were lately used by clients",
+            "continue although old certificates are still in the directory, or were lately used by clients",
         ),
     ],
     positional: Positional::Never,

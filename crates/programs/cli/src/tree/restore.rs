@@ -11,7 +11,7 @@ use crate::{commands::backup, context::Run, flag};
 
 pub(super) static RESTORE: Command<Run> = Command {
     name: "restore",
-    short: "Make a data directory from a backup: the newest state, or an earlier one",
+    short: "Make a data directory from a backup: the newest state, or a point in time",
     long: "Make the data directory of a new cluster from a backup: the newest state, or the state at a time or a revision. Run it \
            once for each member; the first run prints the command for the others. Keys with a lease that ended or changed hands \
            later are left out, so that no lock returns to a former holder. With --certs-dir, the member gets the \

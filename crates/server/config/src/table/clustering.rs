@@ -112,7 +112,7 @@ pub(super) const CLUSTERING: &[Flag] = &[
         "zone",
         Kind::Text,
         "",
-        "Site or availability zone of this member, so that status and doctor can tell which zones may be lost; empty for none. Not available in etcd.",
+        "Site or availability zone of this member, so that status and doctor can tell which zones the cluster can afford to lose; empty for none. Not available in etcd.",
     )
     .or_empty(),
     Flag::own(

@@ -163,7 +163,7 @@ pub(crate) async fn finish(context: Context) -> Done {
     if !context.flags.get(flag::YES) {
         evidence.check_clients(&new, &previous);
         for name in signed_by(&folder, &previous)? {
-            let how = "`mainstay cert rotate-ca issue`; --yes goes on without these certificates";
+            let how = "`mainstay cert rotate-ca issue`; --yes continues without these certificates";
             evidence.goal.left(format!("{name} has no certificate of the new authority"), how);
         }
     }

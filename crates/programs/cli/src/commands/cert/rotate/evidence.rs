@@ -138,14 +138,14 @@ impl Evidence {
             lines.push(format!("and {more} more; each member's page /mainstay/trust lists all"));
         }
         for line in lines {
-            self.goal.left(line, "give these clients ca.crt and their new certificates, and restart them; --yes goes on without them");
+            self.goal.left(line, "give these clients ca.crt and their new certificates, and restart them; --yes continues without them");
         }
         let refusing: BTreeSet<&String> =
             reports.iter().flat_map(|(_, report)| &report.refusing_hosts).collect();
         for host in refusing.into_iter().take(NAMED_MAX) {
             self.goal.left(
                 format!("a client at {host} has refused a member's certificate in the last two minutes"),
-                "give it ca.crt, restart it, and wait two minutes; --yes goes on without it",
+                "give it ca.crt, restart it, and wait two minutes; --yes continues without it",
             );
         }
         for member in self.members.iter().filter(|one| matches!(one.answer, Answer::NoReport(_))) {
@@ -166,7 +166,7 @@ impl Evidence {
                     "the members know their clients only since {}, when the rotation had begun",
                     backup::Time(since)
                 ),
-                "again an hour after that; --yes goes on now",
+                "again an hour after that; --yes continues now",
             );
         }
     }
@@ -223,7 +223,7 @@ fn note_unknown(goal: &mut Goal, member: &Member, why: &str) {
     let name = quoted(&member.name);
     goal.left(
         format!("member {} does not say which authorities it uses: {why}", member.label()),
-        format!("start it, and ask as root. If it is gone, `mainstay member remove {name}`; --without {name} goes on without it"),
+        format!("start it, and ask as root. If it is gone, `mainstay member remove {name}`; --without {name} continues without it"),
     );
 }
 
