@@ -8,6 +8,7 @@ mod backends;
 mod controllers;
 mod expressions;
 mod limits;
+mod metrics;
 mod overrides;
 mod pods;
 mod policies;

@@ -5,4 +5,5 @@ mod apiserver;
 mod cli;
 mod home;
 mod kubeadm;
+mod reference;
 mod tour;

@@ -76,6 +76,8 @@ pub struct Described {
     pub kind: &'static str,
     /// The label names in order.
     pub labels: &'static [&'static str],
+    /// The help text.
+    pub help: &'static str,
 }
 
 macro_rules! metrics {
@@ -104,7 +106,7 @@ macro_rules! metrics {
 
             /// Describes all metrics, including those without values.
             pub fn described(&self) -> Vec<Described> {
-                vec![$(Described { name: $name, kind: self.$field.kind(), labels: &[$($label),*] },)*]
+                vec![$(Described { name: $name, kind: self.$field.kind(), labels: &[$($label),*], help: $help },)*]
             }
         }
     };
