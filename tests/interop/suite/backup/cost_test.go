@@ -24,7 +24,7 @@ import (
 
 // BenchmarkCost measures a member's CPU time for each put at a fixed rate, with and without a backup.
 // BACKUP_ARGS has more flags for the run with a backup, such as --backup-compress. The results are shown in
-// docs/backup-reference.md.
+// docs/benchmarks-features.md.
 func BenchmarkCost(b *testing.B) {
 	rounds := number("BACKUP_ROUNDS", 1)
 	seconds := number("BACKUP_SECONDS", 30)
@@ -158,7 +158,7 @@ func cpu(t testing.TB, server *harness.Server) time.Duration {
 	return used
 }
 
-// TestLarge measures the backup and the restoration of many keys, for docs/backup-reference.md. It runs only
+// TestLarge measures the backup and the restoration of many keys, for docs/benchmarks-features.md. It runs only
 // if BACKUP_KEYS is set, for example to 1000000.
 func TestLarge(t *testing.T) {
 	keys := number("BACKUP_KEYS", 0)

@@ -100,7 +100,7 @@ func TestReleases(t *testing.T) {
 
 	forth := blockAfter(t, page(t, "upgrade-mainstay"), "## The store")
 	roll, _, _ := strings.Cut(forth, "roll mainstay_")
-	back := roll + blockAfter(t, page(t, "upgrade-mainstay"), "## The way back")
+	back := roll + blockAfter(t, page(t, "upgrade-mainstay"), "## Roll back")
 	file := regexp.MustCompile(`mainstay_\S+_amd64\.deb`)
 	forth, back = file.ReplaceAllString(forth, "new.deb"), file.ReplaceAllString(back, "old.deb")
 	earlier, later := y.releaseOf(released), y.releaseOf(target.Path)
