@@ -1,7 +1,7 @@
 //! Commands for developers:
 //!
 //! `cargo xtask changed [BASE]`, `cargo xtask fuzz [--minutes M] [--seconds N] [--target NAME]`,
-//! `cargo xtask sim --seed N | --hours H | --minutes M`,
+//! `cargo xtask sim --seed N | --hours H | --minutes M`, `cargo xtask manual`,
 //! `cargo xtask instructions [--write]`, `cargo xtask bench`, `cargo xtask dist`,
 //! `cargo xtask release`, `cargo xtask train`, `cargo xtask kube-tables [--check]`.
 //!
@@ -14,6 +14,7 @@ mod fuzz;
 mod instructions;
 mod instrument;
 mod kube_tables;
+mod manual;
 mod report;
 mod sim;
 mod train;
@@ -29,6 +30,10 @@ use anyhow::{Context, Result};
 const USAGE: &str = "usage: cargo xtask changed [BASE]
 
   lints, and tests the crates with uncommitted changes and their dependants. With a branch or commit, all changes since then count
+
+usage: cargo xtask manual
+
+  builds the manual as a site in target/manual; needs mdbook 0.5
 
 usage: cargo xtask sim --seed N | --hours H | --minutes M
 
@@ -95,6 +100,7 @@ fn main() -> ExitCode {
     let result = match args.split_first() {
         Some((command, [])) if command == "changed" => Some(changed::run("HEAD")),
         Some((command, [base])) if command == "changed" && !base.starts_with('-') => Some(changed::run(base)),
+        Some((command, [])) if command == "manual" => Some(manual::run()),
         Some((command, rest)) if command == "fuzz" => fuzz::Options::parse(rest).map(fuzz::run),
         Some((command, rest)) if command == "sim" => Some(sim::run(rest)),
         Some((command, [])) if command == "train" => Some(train::run()),
