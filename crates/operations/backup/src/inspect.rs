@@ -15,10 +15,10 @@ use crate::{
     archive::{Comparisons, Listing},
     decide::{
         catalogue::{Damage, DamagedObject, FORMAT},
-        coverage::CoverageInputs,
+        coverage::{CoverageInputs, stored_users, users},
         fork::{self, Links},
         memory::{KnownFull, Lost},
-        names::Name,
+        names::{DeltaName, Name},
     },
     error::{Error, ReadFailure, Result},
     full::write_document,
@@ -152,7 +152,7 @@ impl Inspector {
         loop {
             let archive = self.list(listings > 0)?;
             listings += 1;
-            let is_settled = self.read(&archive, depth, &mut reads, progress)?;
+            let is_settled = self.read(&archive, depth, expected, &mut reads, progress)?;
             let mut found = self.judge(&archive, depth, expected, now);
             self.find_forks(&mut found, expected);
             let coverage = &found.coverage;
@@ -239,19 +239,28 @@ impl Inspector {
         names
     }
 
+    /// The deltas that are read whatever the limits are: overlapping ones, which a restore compares however old they are,
+    /// and those that can have the newest users, which no name shows.
+    fn essential(archive: &Archive, expected: Option<Expected>) -> BTreeSet<DeltaName> {
+        let Some(history) = archive.catalogue.restorable() else { return BTreeSet::new() };
+        let stored = stored_users(history, expected).into_iter().flatten();
+        let holders = stored.filter_map(|stored| users::holders(history, stored)).flatten();
+        holders.chain(fork::overlapping(history)).collect()
+    }
+
     /// Reads the objects that are due. Returns `false` if one of them was gone, which means that the listing is
     /// outdated.
     fn read(
         &mut self,
         archive: &Archive,
         depth: Depth,
+        expected: Option<Expected>,
         reads: &mut usize,
         progress: &dyn Fn(&str, usize, usize),
     ) -> Result<bool> {
         let mut bytes = if depth == Depth::All { u64::MAX } else { self.limits.bytes };
         let names = Inspector::by_importance(archive);
-        // A restore compares these, however old they are, and stops if they disagree. So no limit applies to them.
-        let overlapping = archive.catalogue.restorable().map(fork::overlapping).unwrap_or_default();
+        let essential = Inspector::essential(archive, expected);
         let mut failures = 0;
         let mut is_settled = true;
         for (at, name) in names.iter().enumerate() {
@@ -259,8 +268,8 @@ impl Inspector {
             let left = bytes.checked_sub(object.bytes);
             bytes = left.unwrap_or(bytes);
             let is_within_limits = left.is_some() && *reads > 0;
-            let is_overlapping = matches!(name, Name::Delta(delta) if overlapping.contains(delta));
-            if finding.is_final() || !(is_within_limits || is_overlapping) {
+            let is_essential = matches!(name, Name::Delta(delta) if essential.contains(delta));
+            if finding.is_final() || !(is_within_limits || is_essential) {
                 continue;
             }
             *reads = reads.saturating_sub(1);
@@ -444,7 +453,10 @@ impl Inspection {
         let object = coverage.damaged.last().or(coverage.unreadable.last());
         let object = object.map(|(name, reason)| format!("{name}: {reason}"));
         let fork = coverage.forks.first().map(Fork::text);
-        let parts: Vec<String> = [coverage.error.clone(), gap, object, fork].into_iter().flatten().collect();
+        let parts: Vec<String> = [coverage.error.clone(), gap, coverage.lost_users(), object, fork]
+            .into_iter()
+            .flatten()
+            .collect();
         (!parts.is_empty() || coverage.verdict == Verdict::Empty && coverage.repair.is_some())
             .then(|| [coverage.summary().headline].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
     }

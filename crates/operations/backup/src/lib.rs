@@ -54,7 +54,9 @@ pub mod undo;
 pub use age::{Identity, Recipient};
 pub use archive::{Archive, Found};
 pub use decide::{
-    catalogue::{Catalogue, Drill, FORMAT, Full, History, Horizon, LookAhead, Plan, Pruning, Seal, State},
+    catalogue::{
+        Catalogue, Drill, FORMAT, Full, History, Horizon, LookAhead, Plan, Pruning, Seal, State, UsersDelta,
+    },
     chain::Link,
     coverage::{Coverage, Expected, Gap, MemberAnswer, Range, Summary, Verdict},
     delta::{HashRecord, Moments, Record, Row, Rows, read as read_delta},

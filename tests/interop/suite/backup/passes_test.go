@@ -79,6 +79,48 @@ func TestPasses(t *testing.T) {
 	equal(t, len(parse[[]struct{}](t, keys)), 20_000)
 }
 
+// TestLostUsers removes a delta that has a new user and no revision.
+func TestLostUsers(t *testing.T) {
+	t.Parallel()
+	target, copied := t.TempDir(), t.TempDir()
+	member := harness.Start(t, harness.MustTarget(t), harness.Options{Args: []string{"--backup-to", target}})
+	remembered(t, member, "000001-")
+	putAndWait(t, member.Client(t), target, "before")
+	lineage := filepath.Base(glob(t, target, "0*")[0])
+	type delta struct{ First, Last, Time int64 }
+	var stored delta
+	// The writer's own keys can get into the same delta.
+	for n := 0; stored.First <= stored.Last; n++ {
+		if n == 10 {
+			t.Fatal("each delta with users has revisions")
+		}
+		before := stored
+		mainstay(t, "etcdctl", "--endpoints", member.Addr, "user", "add", "--no-password", fmt.Sprint("user", n))
+		eventually(t, "the user is stored", func() bool {
+			text, err := os.ReadFile(filepath.Join(target, lineage, "state.json"))
+			must(t, err)
+			stored = parse[struct {
+				Delta delta `json:"users_delta"`
+			}](t, string(text)).Delta
+			return stored != before
+		})
+	}
+	name := filepath.Join(lineage, fmt.Sprintf("delta-%019d-%019d-%013d", stored.First, stored.Last, stored.Time))
+
+	// No writer repairs the copy.
+	copyInto(t, filepath.Join(target, lineage), filepath.Join(copied, lineage))
+	mainstay(t, "backup", "verify", "--from", copied)
+	must(t, os.Remove(filepath.Join(copied, name)))
+	if said, _, err := try(t, "backup", "verify", "--from", copied); err == nil || !strings.Contains(said, "lost: the last change of users") {
+		t.Fatal(err, said)
+	}
+
+	must(t, os.Remove(filepath.Join(target, name)))
+	eventually(t, "a full backup repairs it", func() bool { return fulls(t, target) > 1 })
+	becomes(t, member, "current")
+	mainstay(t, "backup", "verify", "--from", target)
+}
+
 // TestSmallRecords has a member as the writer, which stores users and TTLs without a full backup.
 func TestSmallRecords(t *testing.T) {
 	t.Parallel()

@@ -9,7 +9,7 @@ mod thin;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::documents::{Damage, DamagedObject, Documents, Owner, Pruned};
-pub use self::documents::{Drill, FORMAT, Horizon, LookAhead, Plan, Seal, State};
+pub use self::documents::{Drill, FORMAT, Horizon, LookAhead, Plan, Seal, State, UsersDelta};
 pub use self::prune::Pruning;
 use self::thin::CoveredRanges;
 use super::{

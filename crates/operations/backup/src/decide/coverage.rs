@@ -4,6 +4,7 @@
 mod ranges;
 mod readers;
 mod text;
+pub(crate) mod users;
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ pub use self::{
     text::Summary,
 };
 use super::{
-    catalogue::{Catalogue, Drill, History},
+    catalogue::{Catalogue, Drill, History, UsersDelta},
     delta::check::Contents,
     fork::Fork,
     names::{DeltaName, Lineage},
@@ -63,6 +64,13 @@ pub struct Expected {
     pub(crate) revision: i64,
     /// The revision and the time of the newest full backup.
     pub(crate) full: (i64, Time),
+    pub(crate) users: Option<UsersDelta>,
+}
+
+/// The changes of users that a lineage must hold: according to its state, and according to its writer.
+pub(crate) fn stored_users(history: &History, expected: Option<Expected>) -> [Option<UsersDelta>; 2] {
+    let expected = expected.filter(|expected| expected.lineage == history.lineage);
+    [history.state.and_then(|state| state.users_delta), expected.and_then(|expected| expected.users)]
 }
 
 /// See the module.
@@ -86,6 +94,8 @@ pub struct Coverage {
     pub uncompared: usize,
     /// The last time at which users were known to match the backup; `None` if it has their last change.
     pub users_until: Option<Time>,
+    /// Whether the last change of users was stored, and is gone.
+    pub has_lost_users: bool,
     /// The last drill.
     pub drill: Option<Drill>,
     /// Number of objects whose contents were not read.
@@ -123,16 +133,23 @@ impl Coverage {
         let objects = catalogue.damaged.iter().map(|(name, reason)| (name.to_string(), reason.clone()));
         let foreign = "another cluster has written this lineage; move it away";
         let lineages = catalogue.foreign.iter().map(|lineage| (lineage.to_string(), foreign.to_owned()));
+        let [lacks_noted, lacks_expected] = newest.map_or([false; 2], |history| {
+            let is_lost = |stored| users::is_lost(history, stored, given.contents);
+            stored_users(history, given.expected).map(|stored| stored.is_some_and(is_lost))
+        });
+        let repair = given.expected.and_then(|expected| repair(catalogue, expected));
         let mut found = Coverage {
             ranges,
             gaps,
             damaged: objects.chain(lineages).collect(),
-            users_until: newest.and_then(|history| users_until(history, given.contents)),
+            users_until: newest.and_then(|history| users::until(history, given.contents)),
+            has_lost_users: lacks_noted || lacks_expected,
             drill: catalogue.lineages.iter().rev().find_map(|history| history.drill.clone()),
             unread: given.unread,
             is_continuous: newest
                 .is_some_and(|history| history.state.is_some() || !history.deltas.is_empty()),
-            repair: given.expected.and_then(|expected| repair(catalogue, expected)),
+            repair: repair
+                .or_else(|| lacks_expected.then(|| format!("{} is missing or damaged", users::LOST))),
             ..Coverage::without_contents(Verdict::Empty, None, given.now)
         };
         found.verdict = found.judge(if found.is_continuous { given.lag_max } else { given.full_age_max });
@@ -195,6 +212,7 @@ impl Coverage {
             forks: Vec::new(),
             uncompared: 0,
             users_until: None,
+            has_lost_users: false,
             drill: None,
             unread: 0,
             is_continuous: false,
@@ -210,7 +228,7 @@ impl Coverage {
         }
         // A time far in the future does not count as recent, because one of the clocks must be wrong.
         let is_recent = |time: Time| time.0.abs_diff(self.checked.0) <= lag_max;
-        if self.gaps.last().is_some_and(|gap| gap.is_lost && gap.is_last) {
+        if self.has_lost_users || self.gaps.last().is_some_and(|gap| gap.is_lost && gap.is_last) {
             Verdict::Incomplete
         } else if !self.until().is_some_and(is_recent) || !self.users_until.is_none_or(is_recent) {
             Verdict::Late
@@ -228,7 +246,10 @@ impl Coverage {
     #[must_use]
     pub fn is_intact(&self) -> bool {
         let is_sound = self.damaged.is_empty() && self.unreadable.is_empty() && self.forks.is_empty();
-        is_sound && !self.ranges.is_empty() && self.gaps.iter().all(|gap| !gap.is_lost)
+        is_sound
+            && !self.has_lost_users
+            && !self.ranges.is_empty()
+            && self.gaps.iter().all(|gap| !gap.is_lost)
     }
 
     /// The time until which every write can be restored.
@@ -244,16 +265,8 @@ impl Coverage {
     }
 }
 
-/// See [`Coverage::users_until`].
-fn users_until(history: &History, contents: &BTreeMap<DeltaName, Contents>) -> Option<Time> {
-    let copied = history.deltas.iter().filter_map(|delta| contents.get(delta)?.users_copied);
-    let stored = history.fulls.iter().map(super::catalogue::Full::users).chain(copied).max()?;
-    let changes = history.deltas.iter().filter_map(|delta| contents.get(delta)?.users);
-    changes.filter(|(_, version)| *version > stored).map(|(unchanged, _)| unchanged).min()
-}
-
 /// See [`Coverage::repair`].
-fn repair(catalogue: &Catalogue, Expected { lineage, revision, full }: Expected) -> Option<String> {
+fn repair(catalogue: &Catalogue, Expected { lineage, revision, full, .. }: Expected) -> Option<String> {
     if let Some(other) = catalogue.lineages.last().filter(|newest| newest.lineage > lineage) {
         return Some(format!("another process started {} while {lineage} was being written", other.lineage));
     }

@@ -143,8 +143,6 @@ pub struct Writer {
     /// The state that was recorded last.
     noted: Option<State>,
     pub(crate) users: Recorder,
-    /// See [`State::users`].
-    users_copied: Option<u64>,
     users_due: Millis,
     state_due: Millis,
     /// When the watch last made progress, or was up to date.
@@ -180,8 +178,7 @@ impl Writer {
             is_write_due: false,
             awaited: None,
             heard: time,
-            users: Recorder::new(full.as_ref()),
-            users_copied: state.and_then(|state| state.users),
+            users: Recorder::new(full.as_ref(), state),
             fulls: Fulls::new(full, repairs, now),
             is_hashing: false,
             hash_due: now + check_every,
@@ -223,7 +220,12 @@ impl Writer {
     pub fn expected(&self) -> Option<Expected> {
         let full = self.fulls.founded()?;
         let revision = self.stored.max(full.revision());
-        Some(Expected { lineage: self.lineage, revision, full: (full.revision(), full.time()) })
+        Some(Expected {
+            lineage: self.lineage,
+            revision,
+            full: (full.revision(), full.time()),
+            users: self.users.expected(),
+        })
     }
 
     /// Whether the writer can receive more changes.
@@ -360,6 +362,7 @@ impl Writer {
         }
         if let Some(Content::Delta { name, delta, safe }) = self.queue.done() {
             self.stored = name.last;
+            self.users.stored();
             self.spare = Arc::into_inner(delta).map(Builder::emptied).unwrap_or_default();
             if let Some((time, revision)) = safe {
                 self.report_safe(time, revision);
@@ -398,9 +401,7 @@ impl Writer {
             return;
         }
         let come = self.next - 1;
-        if let Some(version) = self.users.record(come, &mut self.open) {
-            self.users_copied = Some(version.number());
-        }
+        self.users.record(come, &mut self.open);
         if self.open.is_empty() {
             let Some(last) = self.moments.back().filter(|last| last.revision <= come).copied() else {
                 return;
@@ -432,6 +433,7 @@ impl Writer {
         }
         self.fulls.grow(delta.len());
         let name = DeltaName { lineage: self.lineage, first, last, time, is_thinned: false };
+        self.users.closed(name);
         self.queue.push(Content::Delta { name, delta: Arc::new(delta), safe });
     }
 
@@ -443,12 +445,10 @@ impl Writer {
             revision: at.revision,
             since: self.since,
             writer: self.lease,
-            ended: false,
-            users: self.users_copied,
-            // The target adds them.
-            recipients: None,
+            // The target adds the recipients.
+            ..State::default()
         };
-        self.push_state(state);
+        self.push_state(self.users.note(state));
     }
 
     fn push_state(&mut self, state: State) {

@@ -80,13 +80,28 @@ pub struct State {
     /// Whether the writer has stopped after this state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ended: bool,
-    /// The number of the newest version of users that a delta has a copy of. That delta may have no revision, so nothing
-    /// else shows its loss.
+    /// The number of the newest version of users that a delta has a copy of. A restore warns if it finds only older ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users: Option<u64>,
+    /// The delta with the last change of users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users_delta: Option<UsersDelta>,
     /// Like [`Seal::recipients`], for the deltas of this writer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipients: Option<u32>,
+}
+
+/// A stored delta that records a change of users. It may have no revision, so no gap would show its loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsersDelta {
+    /// The number of the version after the change.
+    pub(crate) version: u64,
+    /// Whether it has the users themselves. Otherwise it only says that a full backup is owed.
+    pub(crate) has_copy: bool,
+    /// As in its name.
+    pub(crate) first: i64,
+    pub(crate) last: i64,
+    pub(crate) time: Time,
 }
 
 /// The result of the last restore drill.

@@ -124,7 +124,7 @@ fn a_gap_is_only_called_not_kept_if_retention_has_made_it() {
 fn a_writer_finds_what_it_has_stored_or_repairs_it() {
     let found = running(&[(1, 10, 1)], &[(1, 11, 20)], 20);
     let expecting = |number, revision, full| {
-        let expected = Expected { lineage: lineage(number), revision, full: (full, Time(DAY)) };
+        let expected = Expected { lineage: lineage(number), revision, full: (full, Time(DAY)), users: None };
         let found = judge_with(&found, |given| given.expected = Some(expected));
         (found.verdict, found.repair.is_some())
     };
@@ -186,6 +186,45 @@ fn damage_failed_drills_and_missing_users_are_not_good() {
             full_age_max: 1,
         };
         assert_eq!(Coverage::of(&whole, &given).verdict, verdict);
+    }
+}
+
+#[test]
+fn a_lost_delta_with_only_users_is_a_loss() {
+    let version = UsersVersion { revision: 2, is_enabled: false };
+    let without = running(&[(1, 10, 1)], &[(1, 11, 20)], 20);
+    let neighbour = without.lineages[0].deltas[0];
+    let own = DeltaName { first: 21, time: NOW, ..neighbour };
+    for has_copy in [true, false] {
+        let delta = UsersDelta { version: version.number(), has_copy, first: 21, last: 20, time: NOW };
+        let stored = Some(delta);
+        let look = |catalogue: &Catalogue, holder, users| {
+            let change = Contents {
+                users: Some((NOW, version)),
+                users_copied: has_copy.then_some(version),
+                ..Contents::default()
+            };
+            let contents = &BTreeMap::from([(holder, change)]);
+            let expected = Some(Expected { lineage: lineage(1), revision: 20, full: (10, Time(DAY)), users });
+            let given =
+                CoverageInputs { contents, unread: 0, expected, now: NOW, lag_max: 1, full_age_max: 1 };
+            let found = Coverage::of(catalogue, &given);
+            (found.verdict, found.is_intact(), found.repair.is_some())
+        };
+        let well = (Verdict::Current, true, false);
+        assert_eq!(look(&without, own, stored), (Verdict::Incomplete, false, true), "only the writer knows");
+        let mut noted = without.clone();
+        noted.lineages[0].state.as_mut().unwrap().users_delta = stored;
+        assert_eq!(look(&noted, own, None), (Verdict::Incomplete, false, false));
+
+        assert_eq!(users::holders(&noted.lineages[0], delta), Some(vec![neighbour]));
+        assert_eq!(look(&noted, neighbour, stored), well, "it was merged");
+        let mut whole = noted.clone();
+        whole.lineages[0].deltas.push(own);
+        assert_eq!(users::holders(&whole.lineages[0], delta), Some(vec![own]));
+        assert_eq!(look(&whole, own, stored), well);
+        noted.lineages[0].fulls[0].seal.auth_revision = 2;
+        assert_eq!(look(&noted, own, stored), well, "a full backup has them");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Coverage, Gap, Range, Verdict};
+use super::{Coverage, Gap, Range, Verdict, users};
 use crate::decide::{
     catalogue::Drill,
     fork::Fork,
@@ -204,6 +204,11 @@ impl Coverage {
         }
     }
 
+    /// [`Coverage::has_lost_users`] in words.
+    pub(crate) fn lost_users(&self) -> Option<String> {
+        self.has_lost_users.then(|| format!("{LOST}: {}", users::LOST))
+    }
+
     fn details(&self, gaps_max: usize) -> Vec<String> {
         let mut lines = Vec::from_iter(self.obstacle.as_ref().map(ToString::to_string));
         if let Some((newest, earlier)) = self.ranges.split_last() {
@@ -218,6 +223,7 @@ impl Coverage {
                 )),
             }
         }
+        lines.extend(self.lost_users());
         for word in [LOST, NOT_COVERED, NOT_KEPT] {
             let gaps: Vec<&Gap> = self.gaps.iter().filter(|gap| gap.word() == word).collect();
             let (older, named) = gaps.split_at(gaps.len().saturating_sub(gaps_max));

@@ -50,7 +50,9 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
             Record::UsersCopy { version, .. } => found.users_copied = found.users_copied.max(Some(version)),
             Record::Link(link) => links.push(link),
             Record::UsersChange { unchanged, version } => {
-                found.users = Some((found.users.map_or(unchanged, |(first, _)| first), version));
+                // A copy repeats its change, and can follow a later one.
+                let (first, newest) = found.users.unwrap_or((unchanged, version));
+                found.users = Some((first, newest.max(version)));
             }
             _ => {}
         }

@@ -3,7 +3,12 @@
 use std::collections::VecDeque;
 
 use super::UsersVersion;
-use crate::decide::{catalogue::Full, delta::Builder, time::Time};
+use crate::decide::{
+    catalogue::{Full, State, UsersDelta},
+    delta::Builder,
+    names::DeltaName,
+    time::Time,
+};
 
 /// Maximum number of copies that wait for the watch. A further one replaces the newest.
 const WAITING_MAX: usize = 8;
@@ -33,13 +38,62 @@ pub(crate) struct Recorder {
     offered: Option<UsersCopy>,
     /// Each with the version before it.
     waiting: VecDeque<(Seen, UsersCopy)>,
+    /// See [`State::users`].
+    copied: Option<UsersVersion>,
+    /// The last version that the open delta records, and whether it has a copy.
+    open: Option<(UsersVersion, bool)>,
+    /// The delta that is being stored, if it records a change.
+    queued: Option<UsersDelta>,
+    /// The last such delta that this writer has stored.
+    stored: Option<UsersDelta>,
+    /// The last one of an earlier writer.
+    inherited: Option<UsersDelta>,
 }
 
 impl Recorder {
-    pub(crate) fn new(full: Option<&Full>) -> Recorder {
+    pub(crate) fn new(full: Option<&Full>, state: Option<State>) -> Recorder {
         let seen =
             full.map(|full| Seen { version: full.users(), revision: full.revision(), time: full.time() });
-        Recorder { seen, offered: None, waiting: VecDeque::new() }
+        Recorder {
+            seen,
+            offered: None,
+            waiting: VecDeque::new(),
+            copied: state.and_then(|state| state.users).map(UsersVersion::from_number),
+            open: None,
+            queued: None,
+            stored: None,
+            inherited: state.and_then(|state| state.users_delta),
+        }
+    }
+
+    /// Fills in what a state says about users.
+    pub(crate) fn note(&self, state: State) -> State {
+        State {
+            users: self.copied.map(UsersVersion::number),
+            users_delta: self.stored.or(self.inherited),
+            ..state
+        }
+    }
+
+    /// The delta whose loss this writer must repair. What earlier writers have recorded, it records again anyway.
+    pub(crate) fn expected(&self) -> Option<UsersDelta> {
+        self.stored
+    }
+
+    /// Must be called when the open delta is closed.
+    pub(crate) fn closed(&mut self, DeltaName { first, last, time, .. }: DeltaName) {
+        self.queued = self.open.take().map(|(version, has_copy)| UsersDelta {
+            version: version.number(),
+            has_copy,
+            first,
+            last,
+            time,
+        });
+    }
+
+    /// Must be called when that delta is durable.
+    pub(crate) fn stored(&mut self) {
+        self.stored = self.queued.take().or(self.stored);
     }
 
     /// The version that was heard last.
@@ -59,26 +113,30 @@ impl Recorder {
         time: Time,
         delta: &mut Builder,
     ) -> bool {
+        // After a rollback, no full backup would ever have that version.
+        self.inherited.take_if(|delta| delta.version > version.number());
         let copy = self.offered.take().filter(|copy| copy.version == version);
         let before = self.seen.replace(Seen { version, revision, time });
         let Some(before) = before.filter(|before| before.version != version) else { return false };
         record_change(before, version, delta);
-        let Some(copy) = copy else { return true };
+        let Some(copy) = copy else {
+            self.open = Some((version, false));
+            return true;
+        };
         self.waiting.truncate(WAITING_MAX - 1);
         self.waiting.push_back((before, copy));
         false
     }
 
-    /// Adds the copies whose revision the delta has reached, and returns the newest version. A restore skips the deltas
-    /// that end before its full backup, so it could miss a copy in an earlier one.
-    pub(crate) fn record(&mut self, reached: i64, delta: &mut Builder) -> Option<UsersVersion> {
-        let mut newest = None;
+    /// Adds the copies whose revision the delta has reached. A restore skips the deltas that end before its full backup,
+    /// so it could miss a copy in an earlier one.
+    pub(crate) fn record(&mut self, reached: i64, delta: &mut Builder) {
         while let Some((before, copy)) = self.waiting.pop_front_if(|(_, copy)| copy.revision <= reached) {
             record_change(before, copy.version, delta);
             delta.users_copy(copy.version, &copy.packed);
-            newest = Some(copy.version);
+            self.copied = Some(copy.version);
+            self.open = self.open.max(Some((copy.version, true)));
         }
-        newest
     }
 }
 
@@ -94,12 +152,16 @@ mod tests {
     #[test]
     fn only_a_copy_of_the_new_version_replaces_a_full_backup() {
         let [first, second, third] = [2, 4, 6].map(UsersVersion::from_number);
-        let (mut recorder, delta) = (Recorder::new(None), &mut Builder::default());
+        let (mut recorder, delta) = (Recorder::new(None, None), &mut Builder::default());
         assert!(!recorder.hear(first, 5, Time(1), delta) && delta.is_empty());
         for (version, needs_full) in [(second, false), (third, true)] {
             recorder.offer(UsersCopy { version: second, packed: vec![1], revision: 7 });
             assert_eq!(recorder.hear(version, 6, Time(2), delta), needs_full);
         }
-        assert_eq!([6, 7, 8].map(|reached| recorder.record(reached, delta)), [None, Some(second), None]);
+        let copied = |reached| {
+            recorder.record(reached, delta);
+            recorder.copied.take()
+        };
+        assert_eq!([6, 7, 8].map(copied), [None, Some(second), None]);
     }
 }

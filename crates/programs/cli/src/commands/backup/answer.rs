@@ -179,9 +179,10 @@ pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
     }
     let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).count();
     let counts = format!(
-        "{} damaged, {} lost",
+        "{} damaged, {} lost{}",
         output::count(coverage.damaged.len() as i64, "object"),
-        output::count(lost as i64, "range")
+        output::count(lost as i64, "range"),
+        if coverage.has_lost_users { ", and the last change of users is lost" } else { "" }
     );
     Err(match coverage.ranges.last() {
         None => {
