@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
@@ -30,25 +32,72 @@ func hindered(t *testing.T, member *harness.Server, cause string) {
 	})
 }
 
-// TestLocationHangs starts and stops a member while no call to its location, or to its temporary
-// directory, returns.
-func TestLocationHangs(t *testing.T) {
-	t.Parallel()
+// hangingMount returns the environment of a process for which mount hangs while the file away exists.
+func hangingMount(t *testing.T, mount string) (env []string, away string) {
 	cc, err := exec.LookPath("cc")
 	if err != nil || runtime.GOOS != "linux" {
 		harness.Missing(t, "Linux, and a C compiler (cc)")
 	}
-	dir, mount := t.TempDir(), t.TempDir()
-	library, away, target := filepath.Join(dir, "away.so"), filepath.Join(dir, "away"), filepath.Join(mount, "backup")
+	dir := t.TempDir()
+	library, away := filepath.Join(dir, "away.so"), filepath.Join(dir, "away")
 	if out, err := exec.Command(cc, "-shared", "-fPIC", "-o", library, "testdata/away.c", "-ldl").CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
 	}
+	return []string{"LD_PRELOAD=" + library, "AWAY_PATH=" + mount, "AWAY_WHILE=" + away}, away
+}
+
+// TestHangingFullGivesWay rewrites all keys while a full backup hangs in the middle of its snapshot. The
+// quota has no room for both the old and the new values.
+func TestHangingFullGivesWay(t *testing.T) {
+	t.Parallel()
+	mount := t.TempDir()
+	target := filepath.Join(mount, "backup")
+	env, away := hangingMount(t, mount)
+	rewrite := func(member *harness.Server) {
+		c := member.Client(t)
+		for key := range 240 {
+			put, err := c.KV.Put(t.Context(), &pb.PutRequest{Key: fmt.Append(nil, key), Value: make([]byte, 100_000)})
+			must(t, err)
+			if key%20 == 0 {
+				_, err = c.KV.Compact(t.Context(), &pb.CompactionRequest{Revision: put.Header.Revision, Physical: true})
+				must(t, err)
+			}
+		}
+	}
+	options := harness.Options{DataDir: filepath.Join(t.TempDir(), "data"), Args: []string{fmt.Sprint("--quota-backend-bytes=", 44<<20)}}
+	member := harness.Start(t, harness.MustTarget(t), options)
+	rewrite(member)
+	must(t, member.Stop())
+
+	options.Args = append(options.Args, "--backup-to", target)
+	options.Env = append(env, "AWAY_AT=1000000")
+	member = harness.Start(t, harness.MustTarget(t), options)
+	eventually(t, "the full backup hangs", func() bool { _, err := os.Stat(away); return err == nil })
+	rewrite(member)
+	_, err := member.AwaitLog(t.Context(), time.Minute, "(ended slow reads)")
+	must(t, err)
+	must(t, os.Remove(away))
+	eventually(t, "the full backup fails", func() bool { return metric(t, member, "mainstay_backup_failures_total") > 0 })
+	// The next attempt comes after half a minute.
+	if !testing.Short() {
+		becomes(t, member, "current")
+		reached(t, target, newest(t, member.Client(t)))
+	}
+}
+
+// TestLocationHangs starts and stops a member while no call to its location, or to its temporary
+// directory, returns.
+func TestLocationHangs(t *testing.T) {
+	t.Parallel()
+	dir, mount := t.TempDir(), t.TempDir()
+	target := filepath.Join(mount, "backup")
+	env, away := hangingMount(t, mount)
 	// An encrypted backup uses the temporary directory.
 	public := strings.Fields(mainstay(t, "backup", "new-key", filepath.Join(dir, "key")))[0]
 	options := harness.Options{
 		DataDir: filepath.Join(dir, "data"),
 		Args:    []string{"--backup-to", target, "--backup-encrypt-to", public},
-		Env:     []string{"LD_PRELOAD=" + library, "AWAY_PATH=" + mount, "AWAY_WHILE=" + away, "TMPDIR=" + mount},
+		Env:     append(env, "TMPDIR="+mount),
 	}
 	must(t, os.WriteFile(away, nil, 0o600))
 	member := harness.Start(t, harness.MustTarget(t), options)

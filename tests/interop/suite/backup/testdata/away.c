@@ -1,8 +1,12 @@
 /* Makes a directory behave like a hard NFS mount whose server is away: while the file AWAY_WHILE
- * exists, no call with a path that begins with AWAY_PATH returns. */
+ * exists, no call with a path that begins with AWAY_PATH returns. With AWAY_AT, the first write there
+ * beyond this offset creates that file, and waits too. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <limits.h>
 #include <stdarg.h>
+#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/types.h>
@@ -40,4 +44,17 @@ int open64(const char *path, int flags, ...) {
 	va_end(rest);
 	wait_for(path);
 	return ((int (*)(const char *, int, ...))dlsym(RTLD_NEXT, "open64"))(path, flags, mode);
+}
+
+ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t offset) {
+	static atomic_flag has_left = ATOMIC_FLAG_INIT;
+	const char *at = getenv("AWAY_AT"), *away = getenv("AWAY_PATH");
+	if (at && offset > atol(at)) {
+		char link[32], path[PATH_MAX] = "";
+		snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+		if (readlink(link, path, sizeof path - 1) > 0 && strncmp(path, away, strlen(away)) == 0 && !atomic_flag_test_and_set(&has_left))
+			fclose(fopen(getenv("AWAY_WHILE"), "w"));
+		wait_for(path);
+	}
+	return ((ssize_t(*)(int, const void *, size_t, off64_t))dlsym(RTLD_NEXT, "pwrite64"))(file, bytes, count, offset);
 }
