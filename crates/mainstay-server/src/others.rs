@@ -325,6 +325,7 @@ mod tests {
                 id: ClusterId(id),
                 members: vec![node::PeerAddress { id: MemberId(1), urls: vec![url.into()] }],
                 started: if has_run { vec![MemberId(1)] } else { Vec::new() },
+                origin: None,
             },
             learners: Vec::new(),
             client_urls: Vec::new(),

@@ -12,8 +12,7 @@ use std::{
 use anyhow::{Context, Result};
 use cluster::Rejection;
 use config::{Gate, Settings};
-use node::{BootError, NodeHandle, Peers, RunningCluster};
-use peer::Presence;
+use node::{BootError, NodeHandle, Origin, Peers, RunningCluster};
 use proto::etcdserverpb as pb;
 use routes::{Mount, Route};
 use rpc::errors::Reason;
@@ -262,15 +261,15 @@ pub(crate) const LOOK_AROUND: Duration = Duration::from_secs(3);
 /// # Errors
 /// Fails if no request can be made at all.
 pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Result<Option<RunningCluster>> {
-    let answers = peer::survey(&config.urls_of_others(), way.clone(), LOOK_AROUND)?;
-    let clusters = answers.into_iter().filter_map(Presence::listing).map(|listing| listing.cluster);
-    Ok(clusters.min_by_key(|running| match node::check_founding(config, running) {
+    let clusters = peer::survey_origins(&config.urls_of_others(), way.clone(), LOOK_AROUND)?;
+    Ok(clusters.into_iter().min_by_key(|running| match node::check_founding(config, running) {
         Err(error) if error.needs_replacement() => 0,
         Err(BootError::OtherCluster { .. }) => 1,
         Ok(()) if !running.started.is_empty() => 2,
-        Ok(()) => 3,
+        Ok(()) if running.origin == Some(Origin::Restored) => 3,
+        Ok(()) => 4,
         // A member that is still catching up reports an incomplete member list.
-        Err(_) => 4,
+        Err(_) => 5,
     }))
 }
 

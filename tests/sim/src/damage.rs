@@ -163,7 +163,8 @@ impl World {
         let known = || self.machines.iter().filter(|machine| machine.id.0 != 0 && !machine.gone);
         let address = |machine: &Machine| PeerAddress { id: machine.id, urls: vec![peer_url(&machine.name)] };
         let started = known().filter(|machine| machine.published).map(|machine| machine.id).collect();
-        Some(RunningCluster { id, members: known().map(address).collect(), started })
+        let origin = self.machines[asked].endpoint.claimed().and_then(node::FoundingClaim::origin);
+        Some(RunningCluster { id, members: known().map(address).collect(), started, origin })
     }
 
     fn is_up(&self, machine_index: usize) -> bool {

@@ -121,6 +121,7 @@ impl World {
             id: ClusterId(cluster),
             members: members.iter().map(address).collect(),
             started: Vec::new(),
+            origin: None,
         };
         let names = [name];
         let mut machine = Machine::new(0, &names, &self.options);

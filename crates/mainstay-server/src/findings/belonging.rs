@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use doctor::{Action, Finding, Kind, Step, Weight};
+use node::Origin;
 use peer::Rejection;
 use types::MemberId;
 
@@ -52,6 +53,16 @@ fn of_rejection(own: MemberId, by: MemberId, rejection: &Rejection) -> Finding {
             "members that started with empty or restored directories have created the cluster again. The two hold different data and exchange none; the majority may be the side that has lost it",
             "delete and replace nothing yet. Stop the members, and compare their directories with `mainstay recover plan DATA-DIR`. To keep the data of a minority, run that with its directories alone; otherwise move its directories away, and start it with --replace-lost-member".to_owned(),
             // Only a person can choose which data to give up.
+            Vec::new(),
+        ),
+        Rejection::OtherOrigin { own } => (
+            Kind::OtherFounding,
+            match own {
+                Origin::Empty => format!("member {by} was restored from a snapshot, and this one was not"),
+                Origin::Restored => format!("this member was restored from a snapshot, and member {by} was not"),
+            },
+            "restored keys are in no log entry, so the two would serve different data. They exchange none",
+            "to keep the restored data, stop all members that were not restored, move their directories away, and start them again while a restored member runs. To keep the other data, stop the restored member, move its directory away, and start it with --replace-lost-member".to_owned(),
             Vec::new(),
         ),
         Rejection::Unconfirmed(reason) => (

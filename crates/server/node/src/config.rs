@@ -8,7 +8,10 @@ use std::{
 
 use types::{ClusterId, MemberId, defaults};
 
-use crate::{api::peers::PeerAddress, donors::Donors, memory_shares::MemoryShares, release::Release};
+use crate::{
+    api::peers::PeerAddress, donors::Donors, founding_id::Origin, memory_shares::MemoryShares,
+    release::Release,
+};
 
 /// Settings of a member. [`Config::new`] has etcd's defaults (contract/flags.tsv).
 #[derive(Clone, Debug)]
@@ -153,6 +156,8 @@ pub struct RunningCluster {
     pub members: Vec<PeerAddress>,
     /// The members that have published their client URLs.
     pub started: Vec<MemberId>,
+    /// `None` if the member was not asked, or does not know it, as with etcd.
+    pub origin: Option<Origin>,
 }
 
 impl RunningCluster {

@@ -24,11 +24,22 @@ const FILE_BYTES_MAX: u64 = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FoundingId(pub NonZeroU64);
 
+/// The data with which a cluster began. It is in no log entry, and a restore writes the same first entries as a first
+/// start, so raft cannot tell the two apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// No keys and no users.
+    Empty,
+    /// The keys or users of a snapshot or a backup.
+    Restored,
+}
+
 /// What a member says about its founding. etcd and earlier releases say nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundingClaim {
-    /// It has not yet applied the entry from which a new cluster takes its identity.
-    Pending,
+    /// It has not yet applied the entry from which a new cluster takes its identity. A member with an empty log has no
+    /// origin yet.
+    Pending(Option<Origin>),
     /// It is past that entry, and has no identity.
     Missing,
     /// It has this one.
@@ -36,9 +47,10 @@ pub enum FoundingClaim {
 }
 
 impl FoundingId {
-    /// The identity that follows from these random bytes.
-    pub(crate) fn of(random: &[u8]) -> FoundingId {
-        FoundingId(NonZeroU64::new(fingerprint(random)).unwrap_or(NonZeroU64::MAX))
+    /// The identity that follows from these random bytes. Its lowest bit is the origin.
+    pub(crate) fn of(random: &[u8], origin: Origin) -> FoundingId {
+        let bits = fingerprint(random).max(2) & !1 | u64::from(origin == Origin::Restored);
+        FoundingId(NonZeroU64::new(bits).expect("it is at least 2"))
     }
 
     /// The content of the file. The check covers the member, so the file means nothing in another directory.
@@ -79,7 +91,9 @@ impl FoundingClaim {
     /// Reads what `Display` has written.
     pub fn parse(text: &str) -> Option<FoundingClaim> {
         match text {
-            "pending" => Some(FoundingClaim::Pending),
+            "pending" => Some(FoundingClaim::Pending(None)),
+            "empty" => Some(FoundingClaim::Pending(Some(Origin::Empty))),
+            "restored" => Some(FoundingClaim::Pending(Some(Origin::Restored))),
             "missing" => Some(FoundingClaim::Missing),
             _ => {
                 Some(FoundingClaim::Known(FoundingId(NonZeroU64::new(u64::from_str_radix(text, 16).ok()?)?)))
@@ -91,7 +105,17 @@ impl FoundingClaim {
     pub fn id(self) -> Option<FoundingId> {
         match self {
             FoundingClaim::Known(id) => Some(id),
-            FoundingClaim::Pending | FoundingClaim::Missing => None,
+            FoundingClaim::Pending(_) | FoundingClaim::Missing => None,
+        }
+    }
+
+    /// The origin, if it is known.
+    pub fn origin(self) -> Option<Origin> {
+        match self {
+            FoundingClaim::Pending(origin) => origin,
+            FoundingClaim::Missing => None,
+            FoundingClaim::Known(id) if id.0.get() & 1 == 1 => Some(Origin::Restored),
+            FoundingClaim::Known(_) => Some(Origin::Empty),
         }
     }
 }
@@ -105,7 +129,9 @@ impl fmt::Display for FoundingId {
 impl fmt::Display for FoundingClaim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FoundingClaim::Pending => f.write_str("pending"),
+            FoundingClaim::Pending(None) => f.write_str("pending"),
+            FoundingClaim::Pending(Some(Origin::Empty)) => f.write_str("empty"),
+            FoundingClaim::Pending(Some(Origin::Restored)) => f.write_str("restored"),
             FoundingClaim::Missing => f.write_str("missing"),
             FoundingClaim::Known(id) => id.fmt(f),
         }
@@ -121,7 +147,7 @@ mod tests {
     #[test]
     fn a_changed_file_never_gives_another_identity() {
         let owner = Metadata { node_id: MemberId(7), cluster_id: ClusterId(9) };
-        let id = FoundingId::of(b"entry");
+        let id = FoundingId::of(b"entry", Origin::Empty);
         let text = id.file_text(owner);
         assert_eq!(FoundingId::of_file(&text, owner), Some(id));
         assert_eq!(FoundingId::of_file(&text, Metadata { node_id: MemberId(8), ..owner }), None);

@@ -119,7 +119,7 @@ pub use config::{AutoCompaction, Config, QUOTA_BYTES_DEFAULT, RunningCluster, To
 pub use database_facts::DbFacts;
 pub use donation::find_entries;
 pub use donors::{Donors, EntryName, RepairRequest};
-pub use founding_id::{FoundingClaim, FoundingId};
+pub use founding_id::{FoundingClaim, FoundingId, Origin};
 pub use lease::LeaseError;
 pub use memory_shares::MemoryShares;
 pub use mvcc::{KvHash, Totals};

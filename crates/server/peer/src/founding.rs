@@ -3,10 +3,15 @@
 //! Each request for raft or a repair, and each response, carries the claim of its sender. A stream remembers the claim of
 //! its other end, because this member may learn its own founding while the stream is open.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{
+    OnceLock,
+    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+};
 
 use http::{HeaderMap, HeaderValue};
-use node::{FoundingClaim, FoundingId};
+use node::{FoundingClaim, FoundingId, Origin};
+
+use crate::rejection::Rejection;
 
 /// Only Mainstay sends this header.
 pub(crate) const HEADER: &str = "x-mainstay-founding";
@@ -18,12 +23,13 @@ pub(crate) const MISMATCH: &str = "the members belong to different foundings of 
 pub(crate) struct OwnFounding {
     id: AtomicU64,
     is_missing: AtomicBool,
+    origin: OnceLock<Option<Origin>>,
 }
 
 impl OwnFounding {
     pub(crate) fn set(&self, claim: FoundingClaim) {
         match claim {
-            FoundingClaim::Pending => {}
+            FoundingClaim::Pending(origin) => _ = self.origin.set(origin),
             FoundingClaim::Missing => self.is_missing.store(true, Relaxed),
             FoundingClaim::Known(id) => self.id.store(id.0.get(), Relaxed),
         }
@@ -33,13 +39,22 @@ impl OwnFounding {
         match self.id.load(Relaxed).try_into() {
             Ok(id) => FoundingClaim::Known(FoundingId(id)),
             Err(_) if self.is_missing.load(Relaxed) => FoundingClaim::Missing,
-            Err(_) => FoundingClaim::Pending,
+            Err(_) => FoundingClaim::Pending(self.origin.get().copied().flatten()),
         }
     }
 
-    /// Whether both members know their founding, and it is not the same.
+    /// Why this member must exchange nothing with one that makes this claim.
+    pub(crate) fn conflict(&self, other: Option<FoundingClaim>) -> Option<Rejection> {
+        let (own, theirs) = (self.claim(), other?);
+        if let Some((own, theirs)) = own.id().zip(theirs.id()) {
+            return (own != theirs).then_some(Rejection::OtherFounding { own, theirs });
+        }
+        let own = own.origin()?;
+        (own != theirs.origin()?).then_some(Rejection::OtherOrigin { own })
+    }
+
     pub(crate) fn differs_from(&self, other: Option<FoundingClaim>) -> bool {
-        self.claim().id().zip(other.and_then(FoundingClaim::id)).is_some_and(|(own, theirs)| own != theirs)
+        self.conflict(other).is_some()
     }
 }
 

@@ -4,7 +4,8 @@ use std::{io, time::Duration};
 
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use node::{PeerAddress, RunningCluster};
+use node::{FoundingClaim, PeerAddress, RunningCluster};
+use routes::Route;
 use telemetry::log;
 use tokio::{runtime, time::timeout};
 use types::{ClusterId, MemberId};
@@ -14,6 +15,7 @@ use crate::{
     compat::{self, CLUSTER_ID, WAITING},
     config::DialOptions,
     dial::Dialer,
+    founding,
     lookup::Lookups,
     pipeline::body_of,
     urls::Url,
@@ -62,6 +64,31 @@ pub fn survey(urls: &[String], way: DialOptions, timeout: Duration) -> io::Resul
     let answers = ask_each(urls, way, timeout, |dialer, url| async move { presence(&dialer, &url).await })?;
     let silent = |error: io::Error| Presence::Silent(error.to_string());
     Ok(answers.into_iter().map(|answer| answer.unwrap_or_else(silent)).collect())
+}
+
+/// The clusters that answer at these URLs, each with its origin.
+///
+/// # Errors
+/// As [`survey`].
+pub fn survey_origins(
+    urls: &[String],
+    way: DialOptions,
+    timeout: Duration,
+) -> io::Result<Vec<RunningCluster>> {
+    let answers = urls.iter().zip(survey(urls, way.clone(), timeout)?);
+    let (urls, clusters): (Vec<String>, Vec<RunningCluster>) =
+        answers.filter_map(|(url, presence)| Some((url.clone(), presence.listing()?.cluster))).unzip();
+    let origins = ask_each(&urls, way, timeout, |dialer, url| async move {
+        let request = Request::get(Route::Standing.path()).body(body_of("")).map_err(io::Error::other)?;
+        let response = dialer.request(&mut None, &url, request).await?;
+        Ok(founding::claim_in(response.headers()).and_then(FoundingClaim::origin))
+    })?;
+    let origins = origins.into_iter().map(|answer| answer.ok().flatten());
+    Ok(clusters
+        .into_iter()
+        .zip(origins)
+        .map(|(cluster, origin)| RunningCluster { origin, ..cluster })
+        .collect())
 }
 
 /// Like [`survey`], for any request.
@@ -159,7 +186,7 @@ async fn presence(dialer: &Dialer, url: &Url) -> io::Result<Presence> {
     let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
     let list = serde_json::from_slice(&body.map_err(io::Error::other)?.to_bytes())?;
     let (members, started) = members(&list)?;
-    let cluster = RunningCluster { id: ClusterId(id), members, started };
+    let cluster = RunningCluster { id: ClusterId(id), members, started, origin: None };
     Ok(Presence::Member(Listing { cluster, learners: learners(&list), client_urls: clients(&list) }))
 }
 
@@ -225,6 +252,7 @@ mod tests {
                 id: ClusterId(1),
                 members: vec![PeerAddress { id: MemberId(id), urls: own.to_vec() }],
                 started: started.iter().copied().map(MemberId).collect(),
+                origin: None,
             },
             learners: Vec::new(),
             client_urls: Vec::new(),

@@ -190,8 +190,12 @@ mod tests {
     fn verdict(release: Release, members: Vec<PeerAddress>) -> Result<(), String> {
         let own = "http://127.0.0.1:1".to_owned();
         let us = PeerAddress { id: MemberId(99), urls: vec![own.clone()] };
-        let cluster =
-            RunningCluster { id: ClusterId(1), members: [vec![us], members].concat(), started: Vec::new() };
+        let cluster = RunningCluster {
+            id: ClusterId(1),
+            members: [vec![us], members].concat(),
+            started: Vec::new(),
+            origin: None,
+        };
         check_joinable(&cluster, &[own], release, DialOptions::default(), Duration::from_secs(5))
             .map_err(|e| e.to_string())
     }

@@ -85,7 +85,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 pub use announcement::Announcement;
 pub use config::{Config, DialOptions, Donor, SnapshotCheck, TlsSource};
 pub use confirmations::Confirmation;
-pub use join::{Listing, Presence, running_cluster, survey, waiting_page};
+pub use join::{Listing, Presence, running_cluster, survey, survey_origins, waiting_page};
 pub use joinable::check_joinable;
 pub use outgoing::Image;
 pub use posted::Posted;

@@ -182,11 +182,10 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
         return Err(DialError::Rejected(Rejection::Unconfirmed(why)));
     }
     let claim = founding::claim_in(response.headers());
-    if let Some((own, theirs)) = shared.founding.claim().id().zip(claim.and_then(FoundingClaim::id))
-        && own != theirs
+    if let Some(conflict) = shared.founding.conflict(claim)
         && compat::text(response.headers(), CLUSTER_ID) == shared.config.cluster.to_string()
     {
-        return Err(DialError::Rejected(Rejection::OtherFounding { own, theirs }));
+        return Err(DialError::Rejected(conflict));
     }
     if !compat::can_stream(response.headers()) {
         return Err(DialError::Unsupported);

@@ -1,6 +1,6 @@
 //! Why a member of the same cluster refuses to send messages to this one.
 
-use node::FoundingId;
+use node::{FoundingId, Origin};
 
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -14,6 +14,12 @@ pub enum Rejection {
         own: FoundingId,
         /// That of the other.
         theirs: FoundingId,
+    },
+    /// One of the two was restored, and the other was not.
+    #[error("only one of the two members began with restored data, so they exchange none")]
+    OtherOrigin {
+        /// That of this member.
+        own: Origin,
     },
     /// The guard of its peer port does not take this one for a member. Holds the reason that it gives.
     #[error("it cannot confirm that this is a member: {0}")]

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -26,6 +28,8 @@ func TestEmptyMembers(t *testing.T) {
 		"old copies":               oldCopies,
 		"a new cluster":            takeover,
 		"one that is not restored": notRestored,
+		"not restored, and first":  notRestoredAndFirst,
+		"only one is restored":     onlyOneRestored,
 	} {
 		runs.Go(func() { t.Run(name, test) })
 	}
@@ -46,9 +50,9 @@ func (w *world) restoreSnapshot() {
 	w.settle()
 }
 
-// notRestored restores two members under the old token, so the flags of the empty third one give the
-// same ids and the same first entries.
-func notRestored(t *testing.T) {
+// partlyRestored restores some of three members under the old token, so the flags of the empty ones give
+// the same ids and the same first entries. No member runs.
+func partlyRestored(t *testing.T, restored ...int) *world {
 	w := newWorld(t, 3, "--strict-reconfig-check=false")
 	w.found()
 	mainstay(w, "put", "restored", "kept", w.endpoints())
@@ -56,20 +60,67 @@ func notRestored(t *testing.T) {
 	mainstay(w, "get", "restored", "--endpoints", w.address(1, 2379))
 	mainstay(w, "etcdctl", "--endpoints", w.address(1, 2379), "snapshot", "save", file)
 	w.wipe(w.members...)
-	for _, n := range []int{1, 2} {
+	for _, n := range restored {
 		mainstay(w, "etcdutl", "snapshot", "restore", file, "--data-dir", w.data(n), fmt.Sprintf("--name=m%d", n),
 			"--initial-cluster", w.list(w.listed), "--initial-advertise-peer-urls", w.peerURL(n))
-		w.start(n)
 	}
-	for _, n := range w.members {
-		if n == 3 {
-			w.start(n, replace)
-		}
-		w.until(fmt.Sprintf("the restored key at m%d", n), func(context.Context) bool {
-			said, _, _ := try(w, "etcdctl", "get", "restored", "--endpoints", w.address(n, 2379))
-			return strings.Contains(said, "kept")
+	return w
+}
+
+// servesRestoredKey waits for the first answer of each member, which must have the key.
+func (w *world) servesRestoredKey(members ...int) {
+	for _, n := range members {
+		w.until(fmt.Sprintf("m%d serves", n), func(ctx context.Context) bool {
+			reply, err := w.clients[n].KV.Range(ctx, &pb.RangeRequest{Key: []byte("restored")})
+			if err == nil && reply.Count != 1 {
+				w.Fatalf("m%d serves without the restored key", n)
+			}
+			return err == nil
 		})
 	}
+}
+
+// startAlone starts a member, and waits until it has asked for votes in vain.
+func (w *world) startAlone(n int) {
+	m := w.start(n)
+	w.until("an election", func(context.Context) bool { return m.said("is starting a new election") })
+}
+
+// notRestored starts an empty member beside members of etcd, which do not say that they were restored.
+func notRestored(t *testing.T) {
+	w := partlyRestored(t, 1, 2)
+	etcd := harness.MustEtcd(t, "3.7")
+	w.etcd = map[int]harness.Binary{1: etcd, 2: etcd}
+	w.start(1)
+	w.start(2)
+	w.servesRestoredKey(1, 2)
+	w.start(3)
+	w.servesRestoredKey(3)
+}
+
+// notRestoredAndFirst lets the empty member write its first entries before it can ask anybody.
+func notRestoredAndFirst(t *testing.T) {
+	w := partlyRestored(t, 1, 2)
+	w.startAlone(3)
+	w.start(1)
+	w.start(2)
+	w.servesRestoredKey(1, 2)
+	w.until("doctor says why m3 does not serve", func(context.Context) bool {
+		said, _, _ := try(w, "doctor", "--endpoints", w.address(3, 2379))
+		return strings.Contains(strings.Join(strings.Fields(said), " "), "and this one was not")
+	})
+	w.wipe(3)
+	w.start(3, replace)
+	w.servesRestoredKey(3)
+}
+
+// onlyOneRestored starts an empty majority beside a member that cannot serve without it.
+func onlyOneRestored(t *testing.T) {
+	w := partlyRestored(t, 1)
+	w.startAlone(1)
+	w.start(2)
+	w.start(3)
+	w.servesRestoredKey(w.members...)
 }
 
 func besideRestoredEtcd(t *testing.T) {

@@ -13,6 +13,7 @@ use crate::{
     api::peers::PeerAddress,
     boot_error::BootError,
     config::{Config, RunningCluster},
+    founding_id::Origin,
 };
 
 /// Whether this member can connect to peers. Without peers it can only form a cluster of one.
@@ -71,12 +72,17 @@ impl Founding {
                 let metadata = first_ids(config, &members);
                 let running = config.running_cluster.as_ref();
                 running.map_or(Ok(()), |running| check_new(config, running, metadata))?;
-                if !config.may_found && members.len() > 1 {
-                    // If the cluster already reached a quorum without this member, this member is not founding it. It writes no
-                    // first entries: a restored cluster has the same ones, and its leader would then send no database.
-                    let working = running.filter(|running| !running.started.is_empty());
-                    let joined = working.ok_or(BootError::Unconfirmed)?.members.clone();
-                    return Ok(Founding { metadata, entries: Vec::new(), joined });
+                // If the cluster already reached a quorum without this member, this member is not founding it.
+                let works = running.is_some_and(|running| !running.started.is_empty());
+                if !config.may_found && !works && members.len() > 1 {
+                    return Err(BootError::Unconfirmed);
+                }
+                // A restored cluster has the same first entries. If this member wrote them, it would get no database.
+                let may_be_restored = |running: &&RunningCluster| {
+                    running.origin.map_or(works, |origin| origin == Origin::Restored)
+                };
+                if let Some(running) = running.filter(may_be_restored) {
+                    return Ok(Founding { metadata, entries: Vec::new(), joined: running.members.clone() });
                 }
                 Ok(Founding { metadata, entries: bootstrap_entries(&members), joined: Vec::new() })
             }

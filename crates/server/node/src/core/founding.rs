@@ -18,7 +18,7 @@ use types::{
 
 use super::{Core, contact::Contact};
 use crate::{
-    founding_id::{self, FoundingClaim, FoundingId},
+    founding_id::{self, FoundingClaim, FoundingId, Origin},
     space::Level,
 };
 
@@ -40,7 +40,7 @@ impl Founding {
 
     #[inline]
     pub(super) fn is_pending(&self) -> bool {
-        self.claim == FoundingClaim::Pending
+        matches!(self.claim, FoundingClaim::Pending(_))
     }
 
     /// The identity to take now, for a member that has none.
@@ -54,8 +54,9 @@ impl Founding {
             return of_leader;
         }
         let local = contact.local;
-        let made_up =
-            FoundingId::of([local.config.seed, local.clock.unix_ms()].map(u64::to_le_bytes).as_flattened());
+        // All members have started by now, so none can still come with first entries of its own, and the origin is moot.
+        let random = [local.config.seed, local.clock.unix_ms()].map(u64::to_le_bytes);
+        let made_up = FoundingId::of(random.as_flattened(), Origin::Empty);
         if mutant::is_on(Mutant::FoundingOfOwn) {
             return Some(made_up);
         }
@@ -83,13 +84,15 @@ impl Core {
     /// Must be called after each applied entry while the claim is pending, and without one after an installed database.
     #[cold]
     pub(super) fn pass_founding(&mut self, entry: Option<&Entry>) {
-        if self.state.cluster().members().all(|member| member.client_urls.is_empty()) {
+        // Only a cluster that began empty sends its log from the first entry. A database does not tell its origin.
+        let origin = self.founding.claim.origin().or(entry.map(|_| Origin::Empty));
+        if origin.is_some() && self.state.cluster().members().all(|member| member.client_urls.is_empty()) {
             return;
         }
         let of_leader = self.peers.founding(MemberId(self.raft.leader())).and_then(FoundingClaim::id);
         // A member that was added later may be reading the log of a cluster whose identity was made up.
         let own = entry.filter(|_| self.state.is_member(self.local.member_id));
-        let id = of_leader.or(own.map(|entry| FoundingId::of(&entry.data)));
+        let id = of_leader.or(own.zip(origin).map(|(entry, origin)| FoundingId::of(&entry.data, origin)));
         self.claim_founding(id.map_or(FoundingClaim::Missing, FoundingClaim::Known));
     }
 

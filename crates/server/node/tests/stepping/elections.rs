@@ -105,7 +105,8 @@ fn a_member_that_lost_its_disk_cannot_start_with_its_old_id() {
     let members = [vec![own], others].concat();
     for join_existing in [false, true] {
         let start = |started: Vec<MemberId>| {
-            let running = RunningCluster { id: summary.cluster_id, members: members.clone(), started };
+            let running =
+                RunningCluster { id: summary.cluster_id, members: members.clone(), started, origin: None };
             let config = Config { join_existing, running_cluster: Some(running), ..config() };
             let peers = Box::new(FakePeers::default());
             Stepped::start(config, Arc::new(SimDisk::new()), ManualClock::default(), |_| Ok(peers))
@@ -129,7 +130,7 @@ fn no_cluster_is_created_while_a_peer_answers_for_another() {
         ("http://b:2380", vec![MemberId(77)], "start with --join http://b:2380"),
     ] {
         let members = vec![PeerAddress { id: MemberId(77), urls: vec![url.into()] }];
-        let running = RunningCluster { id: ClusterId(5), members, started };
+        let running = RunningCluster { id: ClusterId(5), members, started, origin: None };
         let config = Config { running_cluster: Some(running), ..config() };
         let disk = Arc::new(SimDisk::new());
         let data_dir = config.data_dir.clone();
@@ -152,7 +153,12 @@ fn a_readded_member_keeps_its_new_id_while_its_log_is_empty() {
     let own = PeerAddress { id: given, urls: vec!["http://a:2380".into()] };
     let members = [vec![own], others].concat();
     let start = |disk: &SimDisk, join_existing| {
-        let running = RunningCluster { id: lost.cluster_id, members: members.clone(), started: Vec::new() };
+        let running = RunningCluster {
+            id: lost.cluster_id,
+            members: members.clone(),
+            started: Vec::new(),
+            origin: None,
+        };
         let config = Config { join_existing, running_cluster: Some(running), ..config() };
         let disk = Arc::new(disk.clone());
         Stepped::start(config, disk, ManualClock::default(), |_| Ok(Box::new(FakePeers::default())))

@@ -340,6 +340,7 @@ pub(crate) fn join(network: &Network, name: &str, members: &[&TestMember]) -> Te
             id,
             members: known.iter().map(address).collect(),
             started: Vec::new(),
+            origin: None,
         }),
         ..member_config(name, &[name])
     };
