@@ -1,27 +1,26 @@
 //! The writer of a backup, as a state machine: the caller carries out the work that the writer asks for, and reports
-//! the results.
+//! the results. This file decides what to ask of the cluster; `storing` decides what to write.
 
-use std::{collections::VecDeque, sync::Arc};
+mod storing;
+mod work;
 
-use types::ClusterId;
+use std::collections::VecDeque;
 
+pub use self::work::{Answer, Begin, Millis, Question, Work};
 use super::{
-    catalogue::{FORMAT, Full, State},
+    catalogue::{Full, State},
     chain::{Chain, Link},
     coverage::Expected,
     delta::{Builder, HashRecord, Moments},
     follow::Whole,
     fulls::Fulls,
-    jobs::{Content, Job, Queue},
+    jobs::Queue,
     leases::Leases,
-    names::{DeltaName, Lineage},
+    names::Lineage,
     schedule::Schedule,
-    time::{SECOND, Time},
-    users::{UsersVersion, recorder::Recorder},
+    time::Time,
+    users::recorder::Recorder,
 };
-
-/// Milliseconds of a monotonic clock.
-pub type Millis = u64;
 
 /// Maximum size of the changes that wait in memory for a slow target. When it is reached, the watch pauses.
 const WAITING_BYTES_MAX: usize = 32 << 20;
@@ -35,74 +34,6 @@ const STALLED: Millis = 10_000;
 /// The pause after a hash is at least this many times as long as the hash took, so that hashing does not slow members
 /// down.
 const HASH_SHARE: Millis = 20;
-
-/// The state with which a writer begins.
-#[derive(Clone, Debug)]
-pub struct Begin {
-    /// The lineage that it continues or begins.
-    pub lineage: Lineage,
-    /// The first revision that it will receive.
-    pub next: i64,
-    /// The last full backup of the lineage before `next`.
-    pub full: Option<Full>,
-    /// Whether to take a full backup immediately, because objects were lost, or are encrypted to other keys.
-    pub repairs: bool,
-    /// The progress that the previous writer recorded last.
-    pub state: Option<State>,
-    /// When full backups are taken.
-    pub schedule: Schedule,
-    /// How often a member's hash is recorded, which requires the member to read all keys.
-    pub check_every: Millis,
-    /// The current time.
-    pub time: Time,
-}
-
-/// Work for the caller. Items must be started in the order in which they are returned, and may run in parallel.
-#[derive(Debug)]
-pub enum Work {
-    /// Ask the cluster for its state.
-    Ask(Question),
-    /// Write an object. No other object may be written until this write has finished.
-    Store(Job),
-    /// Take a full backup, with this value for [`Seal::follows`](crate::Seal::follows).
-    Full(Option<(i64, i64)>),
-    /// Have a member hash all changes up to a revision.
-    Hash(i64),
-    /// Remove the objects that the retention policy does not keep.
-    Prune,
-    /// Reopen the watch at another member, because the current member is not sending anything.
-    Reopen,
-    /// Reports that the cluster's state at this time and revision is now stored.
-    Safe(Time, i64),
-}
-
-/// A request for the state of the cluster.
-#[derive(Clone, Debug)]
-pub struct Question {
-    /// The first revision that had not been received when the question was asked.
-    pub next: i64,
-    /// Leases whose TTL is needed.
-    pub leases: Vec<i64>,
-    /// Whether the version of users must be read even if the cluster seems idle.
-    pub with_users: bool,
-}
-
-/// The state of the cluster.
-#[derive(Clone, Debug)]
-pub struct Answer {
-    /// A time taken after the answer arrived, so the revision existed at that time.
-    pub time: Time,
-    /// Its newest revision, from a linearizable read.
-    pub revision: i64,
-    /// The id of the cluster.
-    pub cluster: ClusterId,
-    /// Copied from the question.
-    pub next: i64,
-    /// Leases with their granted TTL in seconds.
-    pub leases: Vec<(i64, i64)>,
-    /// The version of users. It is read after the revision, so it reflects every change to users before that revision.
-    pub users: Option<UsersVersion>,
-}
 
 /// See the module.
 #[derive(Debug)]
@@ -351,28 +282,6 @@ impl Writer {
         Ok(())
     }
 
-    /// Must be called when a write has finished. A delta that is not durable is retried after the next tick.
-    pub fn stored(&mut self, is_durable: bool, now: Millis) {
-        self.is_storing = false;
-        if !is_durable {
-            if self.queue.give_up() {
-                self.store();
-            }
-            return;
-        }
-        if let Some(Content::Delta { name, delta, safe }) = self.queue.done() {
-            self.stored = name.last;
-            self.users.stored();
-            self.spare = Arc::into_inner(delta).map(Builder::emptied).unwrap_or_default();
-            if let Some((time, revision)) = safe {
-                self.report_safe(time, revision);
-                // Records the progress. Without that record, the loss of this delta could not be detected.
-                self.note_state(Moments { from: time, until: time, revision }, now);
-            }
-        }
-        self.store();
-    }
-
     /// Must be called when a full backup has ended, with `None` if it failed.
     pub fn full(&mut self, full: Option<Full>, now: Millis) {
         if full.is_some() {
@@ -388,280 +297,7 @@ impl Writer {
         self.hash_due = now + self.check_every.max(took * HASH_SHARE);
         hash.into_iter().for_each(|hash| self.open.hash(hash));
     }
-
-    fn report_safe(&mut self, time: Time, revision: i64) {
-        if self.fulls.founded().is_some() {
-            self.work.push_back(Work::Safe(time, revision));
-        }
-    }
-
-    /// Queues the open delta, unless it is empty or other jobs are waiting.
-    fn close(&mut self, now: Millis) {
-        if !self.queue.is_empty() {
-            return;
-        }
-        let come = self.next - 1;
-        self.users.record(come, &mut self.open);
-        if self.open.is_empty() {
-            let Some(last) = self.moments.back().filter(|last| last.revision <= come).copied() else {
-                return;
-            };
-            // If the state cannot be replaced, a delta without changes shows that the backup is up to date.
-            if !self.queue.is_append_only() || now < self.state_due {
-                self.report_safe(last.until, last.revision);
-                if now >= self.state_due {
-                    self.note_state(last, now);
-                }
-                return;
-            }
-        }
-        let mut safe = None;
-        while let Some(moments) = self.moments.pop_front_if(|moments| moments.revision <= come) {
-            self.open.moments(moments);
-            safe = Some((moments.until, moments.revision));
-        }
-        if let Some(chain) = &mut self.chain {
-            chain.close(&mut self.open);
-        }
-        let delta = std::mem::replace(&mut self.open, std::mem::take(&mut self.spare));
-        let (first, last) = delta.span.unwrap_or((come + 1, come));
-        let mut time = delta.time.unwrap_or(self.heard);
-        // The first delta repeats the last time of the writer before. After a rollback, it would get the name of the
-        // other history's first delta, and replace that in a copy of the backup.
-        if let Some(lease) = self.lease.filter(|_| first == self.begins) {
-            time = Time(time.0.saturating_sub(u64::from(crc32c::crc32c(&lease.to_le_bytes())) % SECOND));
-        }
-        self.fulls.grow(delta.len());
-        let name = DeltaName { lineage: self.lineage, first, last, time, is_thinned: false };
-        self.users.closed(name);
-        self.queue.push(Content::Delta { name, delta: Arc::new(delta), safe });
-    }
-
-    fn note_state(&mut self, at: Moments, now: Millis) {
-        self.state_due = now + STATE_EVERY;
-        let state = State {
-            format: FORMAT,
-            time: at.until,
-            revision: at.revision,
-            since: self.since,
-            writer: self.lease,
-            // The target adds the recipients.
-            ..State::default()
-        };
-        self.push_state(self.users.note(state));
-    }
-
-    fn push_state(&mut self, state: State) {
-        self.noted = Some(state);
-        self.queue.push(Content::State { lineage: self.lineage, state });
-    }
-
-    /// Starts the first job, unless one is running.
-    fn store(&mut self) {
-        if !self.is_storing
-            && let Some(job) = self.queue.first()
-        {
-            self.is_storing = true;
-            self.work.push_back(Work::Store(Job(job.clone())));
-        }
-    }
-
-    /// Whether a write is running.
-    #[must_use]
-    pub fn is_storing(&self) -> bool {
-        self.is_storing
-    }
-
-    /// Stores the remaining changes and the progress, when no more changes will follow. Call this again after each
-    /// write finishes, until it returns `false`.
-    pub fn end(&mut self, now: Millis) -> bool {
-        if self.queue.is_empty() {
-            let last = self.moments.iter().rev().find(|moments| moments.revision < self.next).copied();
-            self.close(now);
-            last.into_iter().for_each(|last| self.note_state(last, now));
-            self.moments.clear();
-        }
-        // Spares the next writer the wait for silence.
-        let is_last = |state: &State| self.queue.is_empty() && !state.ended && state.writer == self.lease;
-        if let Some(state) = self.noted.filter(is_last) {
-            self.push_state(State { ended: true, ..state });
-        }
-        self.store();
-        self.is_storing
-    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Row;
-
-    const LINEAGE: Lineage = Lineage { number: 1, cluster: ClusterId(1) };
-
-    /// A writer that has asked for the state of the cluster. It begins with revision 5.
-    fn writer() -> Writer {
-        let begin = Begin {
-            lineage: LINEAGE,
-            next: 5,
-            full: None,
-            repairs: false,
-            state: None,
-            schedule: Schedule::Every(1),
-            check_every: 1000,
-            time: Time(0),
-        };
-        let mut writer = Writer::new(begin, 0);
-        writer.tick(0);
-        assert!(matches!(writer.take_work(), Some(Work::Ask(_))));
-        writer
-    }
-
-    fn receive(writer: &mut Writer, revision: i64, now: Millis) {
-        writer.revision(&(revision, vec![Row { tombstone: true, row: vec![1] }]), Vec::new(), now);
-    }
-
-    fn answer(revision: i64) -> Option<Answer> {
-        let time = Time(7);
-        let cluster = LINEAGE.cluster;
-        Some(Answer { time, revision, cluster, next: 5, leases: Vec::new(), users: None })
-    }
-
-    fn stores(writer: &mut Writer) -> bool {
-        std::iter::from_fn(|| writer.take_work()).any(|work| matches!(work, Work::Store(_)))
-    }
-
-    #[test]
-    fn changes_that_come_after_the_answer_are_stored_with_its_time() {
-        let mut writer = writer();
-        receive(&mut writer, 5, 1);
-        writer.answered(answer(6), 1).unwrap();
-        assert!(matches!(writer.take_work(), Some(Work::Full(None))));
-        assert!(writer.take_work().is_none(), "revision 6 is missing");
-        receive(&mut writer, 6, 2);
-        let Some(Work::Store(Job(Content::Delta { name, safe, .. }))) = writer.take_work() else {
-            panic!("nothing")
-        };
-        assert_eq!((name.first, name.last, safe), (5, 6, Some((Time(7), 6))));
-        writer.stored(true, 3);
-        let Some(Work::Store(Job(Content::State { state, .. }))) = writer.take_work() else {
-            panic!("no progress")
-        };
-        assert_eq!((state.time, state.revision), (Time(7), 6));
-        writer.stored(true, 3);
-
-        writer.tick(4);
-        receive(&mut writer, 7, 5);
-        writer.answered(answer(9), 5).unwrap();
-        writer.tick(1004);
-        assert!(stores(&mut writer), "revision 7 does not wait any longer");
-    }
-
-    #[test]
-    fn a_writer_without_room_does_not_wait_for_more_changes() {
-        let mut writer = writer();
-        writer.answered(answer(9), 1).unwrap();
-        receive(&mut writer, 5, 2);
-        assert!(!stores(&mut writer));
-        let large = Row { tombstone: false, row: vec![0; WAITING_BYTES_MAX] };
-        writer.revision(&(6, vec![large]), Vec::new(), 3);
-        assert!(stores(&mut writer) && writer.has_room());
-    }
-
-    #[test]
-    fn only_a_watch_that_stays_behind_is_reopened() {
-        for (revision, now, is_reopened) in
-            [(5, STALLED + 1, true), (5, STALLED, false), (4, STALLED + 1, false)]
-        {
-            let mut writer = writer();
-            writer.answered(answer(revision), now).unwrap();
-            let reopens = std::iter::from_fn(|| writer.take_work()).any(|work| matches!(work, Work::Reopen));
-            assert_eq!(reopens, is_reopened, "revision {revision} after {now} ms");
-        }
-    }
-
-    /// Lets a second pass, at the end of which the cluster has this revision. Returns the jobs that were run.
-    fn pass(writer: &mut Writer, second: u64, revision: i64, stores: fn(&Content) -> bool) -> Vec<Content> {
-        let now = second * 1000;
-        (writer.next..=revision).for_each(|revision| receive(writer, revision, now));
-        if second.is_multiple_of(10) {
-            writer.tick(now);
-        } else {
-            writer.mark(now);
-        }
-        let answer = answer(revision).map(|answer| Answer { time: Time(now), ..answer });
-        writer.answered(answer, now).unwrap();
-        let mut jobs = Vec::new();
-        while let Some(work) = writer.take_work() {
-            if let Work::Store(Job(job)) = work {
-                writer.stored(stores(&job), now);
-                jobs.push(job);
-            }
-        }
-        jobs
-    }
-
-    fn moments_in(job: &Content) -> Vec<(u64, i64)> {
-        let Content::Delta { delta, .. } = job else { return Vec::new() };
-        let file = delta.finish();
-        let moments = |record| match record {
-            crate::Record::Moments(Moments { until, revision, .. }) => Some((until.0 / 1000, revision)),
-            _ => None,
-        };
-        crate::read_delta(&file).unwrap().into_iter().filter_map(moments).collect()
-    }
-
-    #[test]
-    fn one_write_has_a_time_for_each_second() {
-        let mut writer = writer();
-        pass(&mut writer, 0, 5, |_| true);
-        for second in 1..10 {
-            assert!(pass(&mut writer, second, 5 + second as i64, |_| true).is_empty());
-        }
-        let jobs = pass(&mut writer, 10, 15, |_| true);
-        assert_eq!(moments_in(&jobs[0]), Vec::from_iter((0..=10).zip(5..=15)));
-    }
-
-    #[test]
-    fn a_state_that_cannot_be_replaced_holds_up_neither_changes_nor_times() {
-        let mut writer = writer();
-        let mut names = std::collections::BTreeSet::new();
-        let mut newest = (0, 0);
-        // The cluster is idle in the second half.
-        for second in 0..=2000 {
-            let revision = 5 + second.min(1000) as i64;
-            for job in pass(&mut writer, second, revision, |job| !matches!(job, Content::State { .. })) {
-                newest = moments_in(&job).into_iter().fold(newest, Ord::max);
-                match job {
-                    Content::Delta { name, .. } => assert!(names.insert(name), "{name:?} is replaced"),
-                    Content::Joined { .. } => panic!("its parts could not be removed"),
-                    Content::State { .. } => {}
-                }
-            }
-            assert!(newest.0 + 10 >= second, "at {second}, the backup ends at {newest:?}");
-        }
-        assert_eq!(newest, (2000, 1005));
-    }
-
-    #[test]
-    fn a_burst_of_leases_does_not_wait_for_ticks() {
-        let mut writer = writer();
-        writer.add_leases((1..=120_000).collect());
-        let mut asked = 0;
-        loop {
-            writer.answered(answer(4), 1).unwrap();
-            let question = |work| if let Work::Ask(question) = work { Some(question) } else { None };
-            let Some(question) = std::iter::from_fn(|| writer.take_work()).find_map(question) else { break };
-            assert!(!question.leases.is_empty());
-            asked += question.leases.len();
-        }
-        assert_eq!(asked, 120_000);
-    }
-
-    #[test]
-    fn received_changes_are_stored_without_a_quorum() {
-        let mut writer = writer();
-        receive(&mut writer, 5, 1);
-        writer.answered(None, 5000).unwrap();
-        assert!(matches!(writer.take_work(), Some(Work::Store(_))));
-    }
-}
+mod tests;
