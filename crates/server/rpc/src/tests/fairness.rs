@@ -9,9 +9,10 @@ use tokio::{task::JoinSet, time::timeout};
 
 use super::{
     Harness,
-    client::{Client, Outcome, TIMEOUT, framed},
+    client::{Client, Inbox, Outcome, TIMEOUT, framed},
     config,
     flow::until,
+    streams::{WATCH, create},
 };
 
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -70,4 +71,30 @@ async fn beside_others_a_user_has_one_large_request_in_the_member_and_the_rest_i
     assert_eq!(harness.knobs.hanging.load(SeqCst), 2);
     drop((puts, lists));
     assert_eq!(call(&client, PUT, "of-a", put("a", 600 << 10)).await.0, 0, "a call that ends makes room");
+}
+
+/// The user `a` sends these watch requests after a call of `other`, and reads 2,000 responses. Returns the most requests and
+/// events that the thread has handled without looking at its other connections.
+async fn longest_watch_burst(other: &str, requests: Bytes) -> u64 {
+    let harness = Harness::start(config());
+    harness.knobs.measures_bursts.store(true, SeqCst);
+    let client = harness.client().await;
+    assert_eq!(call(&client, PUT, other, put("b", 1)).await.0, 0);
+    let (mut send, response) = client.open(WATCH, &[("token", "of-a")]).await;
+    send.send_data(requests, false).unwrap();
+    let mut inbox = Inbox::open(response).await;
+    for _ in 0..2000 {
+        inbox.next::<pb::WatchResponse>().await.unwrap();
+    }
+    harness.knobs.longest_watch_burst.load(SeqCst)
+}
+
+#[tokio::test]
+async fn only_beside_others_do_events_and_new_watches_take_turns() {
+    // A turn has 128 responses or 16 new watches, and a burst can span the end of one turn and the next.
+    for (requests, turn) in [(create("1"), 128), (create("none").repeat(2000).into(), 16)] {
+        let alone = longest_watch_burst("of-a", requests.clone()).await;
+        let queued = longest_watch_burst("of-b", requests).await;
+        assert!(queued < 3 * turn && 3 * turn < alone, "{alone} alone, {queued} beside another user");
+    }
 }

@@ -59,9 +59,29 @@ pub(crate) struct Knobs {
     /// Frames that were taken from watch streams.
     pub(super) frames_taken: AtomicU64,
     pub(super) watches_closed: AtomicU64,
+    /// Whether `longest_watch_burst` is measured.
+    pub(super) measures_bursts: AtomicBool,
+    /// The most watch requests and events that were handled without a poll of the sockets.
+    pub(super) longest_watch_burst: AtomicU64,
+    watch_burst: AtomicU64,
 }
 
 impl Knobs {
+    fn extend_watch_burst(self: &Arc<Self>) {
+        if !self.measures_bursts.load(SeqCst) {
+            return;
+        }
+        let length = self.watch_burst.fetch_add(1, SeqCst) + 1;
+        self.longest_watch_burst.fetch_max(length, SeqCst);
+        if length == 1 {
+            let knobs = Arc::clone(self);
+            tokio::task::spawn_local(async move {
+                tokio::task::yield_now().await;
+                knobs.watch_burst.store(0, SeqCst);
+            });
+        }
+    }
+
     pub(super) fn leader(&self) -> Option<MemberId> {
         (!self.leaderless.load(SeqCst)).then_some(MemberId(2))
     }
@@ -212,6 +232,7 @@ pub(crate) struct FakeInput(mpsc::UnboundedSender<pb::WatchRequest>, Arc<Knobs>)
 impl FakeInput {
     pub(super) fn send(&self, request: pb::WatchRequest) {
         self.1.watch_requests.fetch_add(1, SeqCst);
+        self.1.extend_watch_burst();
         // The output may have been dropped.
         let _ = self.0.send(request);
     }
@@ -254,6 +275,7 @@ impl FakeOutput {
                 None => {
                     let Some(events) = self.event.clone() else { continue };
                     self.knobs.frames_taken.fetch_add(1, SeqCst);
+                    self.knobs.extend_watch_burst();
                     let head = pb::WatchResponse { header: header(), watch_id: 7, ..Default::default() };
                     return Some(Ok(WatchFrame::Script { head: head.encode_to_vec().into(), events }));
                 }

@@ -17,10 +17,10 @@ use super::{
 };
 use crate::service::ANSWERS_WAITING_MAX;
 
-const WATCH: &str = "/etcdserverpb.Watch/Watch";
+pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 
-fn create(key: &str) -> bytes::Bytes {
+pub(super) fn create(key: &str) -> bytes::Bytes {
     let create = pb::WatchCreateRequest { key: key.as_bytes().to_vec().into(), ..Default::default() };
     framed(&pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }.encode_to_vec())
 }
