@@ -1,4 +1,5 @@
 //! Invalid input from clients. The server must answer with an error and continue to work.
+//! `tests/interop/suite/badinput` compares many more calls with etcd.
 
 use bytes::Bytes;
 use e2e::{
@@ -9,8 +10,7 @@ use e2e::{
 use http::Method;
 use prost::Message;
 use proto::etcdserverpb::{
-    self as pb, AlarmRequest, DowngradeRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, PutResponse,
-    RangeRequest, TxnRequest, WatchCreateRequest,
+    self as pb, AlarmRequest, DowngradeRequest, PutResponse, RangeRequest, TxnRequest, WatchCreateRequest,
 };
 
 use crate::contract::{common::*, gaps::KNOWN_GAPS};
@@ -18,9 +18,7 @@ use crate::contract::{common::*, gaps::KNOWN_GAPS};
 e2e::cases! { KNOWN_GAPS;
     malformed_messages => "grpc" [];
     malformed_stream_messages => "grpc" [];
-    malformed_frames => "grpc" [];
     oversize_frames => "errors" ["grpc recv limit"];
-    deep_nesting => "grpc" [];
     undefined_enums => "grpc" [];
     undefined_alarm_action => "errors" ["errors.ErrUnknownMethod"];
     extreme_numbers => "grpc" [];
@@ -67,10 +65,6 @@ fn malformed_stream_messages() {
     stream.send_bytes(b"\xff\xff");
     let status = stream.next().expect_err("garbage ends a stream");
     assert_eq!(status.code, code::INTERNAL, "{status}");
-    let mut stream =
-        client.open::<LeaseKeepAliveRequest, LeaseKeepAliveResponse>("etcdserverpb.Lease/LeaseKeepAlive");
-    stream.send_bytes(b"\xff\xff");
-    assert_eq!(stream.next().expect_err("garbage ends a stream").code, code::INTERNAL);
     assert_alive(&server);
 }
 
@@ -79,25 +73,6 @@ fn send_frame(client: &Client, bytes: &[u8]) -> Result<(), Status> {
     stream.send_raw(Bytes::copy_from_slice(bytes));
     stream.finish();
     stream.rest().map(drop)
-}
-
-/// Truncated messages, and undefined flags.
-fn malformed_frames() {
-    let server = Server::shared();
-    let client = server.client();
-    let message = range("bad/k").encode_to_vec();
-    let framed = |flag: u8| [&[flag, 0, 0, 0, message.len() as u8][..], &message].concat();
-    assert_eq!(send_frame(&client, &framed(0)), Ok(()));
-    for (bytes, codes) in [
-        (framed(0)[..3].to_vec(), &[code::UNKNOWN, code::INTERNAL][..]),
-        (framed(0)[..8].to_vec(), &[code::UNKNOWN, code::INTERNAL]),
-        (framed(1), &[code::INTERNAL]),
-        (framed(9), &[code::INTERNAL]),
-    ] {
-        let status = send_frame(&client, &bytes).expect_err("a bad frame is refused");
-        assert!(codes.contains(&status.code), "{bytes:x?}: {status}");
-    }
-    assert_alive(&server);
 }
 
 /// contract/semantics.md 9.11: refused because of the announced length, before the bytes have arrived.
@@ -113,26 +88,6 @@ fn oversize_frames() {
         stream.send_raw(Bytes::from(head));
         assert_eq!(stream.next(), Err(Status::new(code::RESOURCE_EXHAUSTED, &text)));
     }
-    assert_alive(&server);
-}
-
-fn deep_nesting() {
-    let server = Server::shared();
-    let client = server.client();
-    let nested = |levels: usize| (0..levels).fold(TxnRequest::default(), |inner, _| txn(vec![txn_op(inner)]));
-    client.ok(nested(20));
-    // Encoded by hand, because encoders refuse this.
-    let mut deep: Vec<u8> = Vec::new();
-    while deep.len() < 40_000 {
-        for tag in [0x22, 0x12] {
-            let mut outer = vec![tag];
-            prost::encoding::encode_varint(deep.len() as u64, &mut outer);
-            outer.extend_from_slice(&deep);
-            deep = outer;
-        }
-    }
-    let status = client.unary::<pb::TxnResponse>("etcdserverpb.KV/Txn", deep).expect_err("too deep");
-    assert!([code::INTERNAL, code::INVALID_ARGUMENT].contains(&status.code), "{status}");
     assert_alive(&server);
 }
 
@@ -255,17 +210,11 @@ fn malformed_headers() {
     };
     let grpc: (&str, &[u8]) = ("content-type", b"application/grpc");
     let range = "/etcdserverpb.KV/Range";
-    assert_eq!(ask(Method::POST, range, &[("content-type", b"text/plain")]).0, 415);
     let (http, code, text) = ask(Method::POST, range, &[grpc, ("grpc-timeout", b"5x")]);
     assert_eq!((http, code), (400, code::INTERNAL));
     assert!(text.starts_with("malformed grpc-timeout: "), "{text}");
     let (_, code, text) = ask(Method::POST, range, &[grpc, ("grpc-encoding", b"nope")]);
     assert_eq!(code, code::UNIMPLEMENTED, "{text}");
-    assert_eq!(ask(Method::GET, range, &[grpc]).0, 405);
-    let (_, code, text) = ask(Method::POST, "/nonsense", &[grpc]);
-    assert_eq!((code, text.as_str()), (code::UNIMPLEMENTED, "malformed method name: \"/nonsense\""));
-    let (_, code, text) = ask(Method::POST, "/a/b/c", &[grpc]);
-    assert_eq!((code, text.as_str()), (code::UNIMPLEMENTED, "unknown service a/b"));
     assert_alive(&server);
 }
 
