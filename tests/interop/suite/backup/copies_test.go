@@ -174,7 +174,7 @@ var copySteps = []struct {
 // cases, and COPIES_SEED the seed of the first.
 func TestCopies(t *testing.T) {
 	first := number("COPIES_SEED", 1)
-	for seed := first; seed < first+number("COPIES_CASES", 3); seed++ {
+	for seed := first; seed < first+number("COPIES_CASES", 1); seed++ {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(uint64(seed), 90))

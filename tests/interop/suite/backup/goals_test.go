@@ -60,9 +60,8 @@ func TestFullBetweenWriters(t *testing.T) {
 			}
 			start(t, server.Addr, target, "--encrypt-to", public[1])
 			putAndWait(t, c, target, "last")
-			if found := spans(t, target); len(found) != ranges {
-				t.Fatalf("the backup has %v", found)
-			}
+			// The last revision may be in a new full backup before the changes that lead to it are stored.
+			eventually(t, fmt.Sprint("the backup has ", ranges, " ranges"), func() bool { return len(spans(t, target)) == ranges })
 			for round := ranges - 1; round < 2; round++ {
 				equal(t, mainstay(t, "get", "missed", "--from", target, "--key-file", keys, fmt.Sprint("--rev=", missed[round])), fmt.Sprintln(round))
 			}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -34,19 +35,30 @@ type tools struct {
 	words map[string][]string
 }
 
-// upstream builds upstream's programs of version 3.7.
-func upstream(t testing.TB) tools {
-	t.Helper()
-	dir := t.TempDir()
-	side := tools{label: "upstream", paths: map[string]string{}}
+// upstreamDir holds upstream's programs while the tests run.
+var upstreamDir string
+
+// Linking takes seconds, so all tests share the programs.
+var buildUpstream = sync.OnceValue(func() error {
 	for name, main := range mains {
-		path := filepath.Join(dir, name)
-		cmd := exec.CommandContext(harness.Context(t, 10*time.Minute), "go", "build", "-o", path, main)
+		cmd := exec.Command("go", "build", "-o", filepath.Join(upstreamDir, name), main)
 		cmd.Dir = filepath.Join("..", "..", "etcd37")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			harness.Missing(t, fmt.Sprintf("%s cannot be built: %v\n%s", main, err, out))
+			return fmt.Errorf("%s cannot be built: %w\n%s", main, err, out)
 		}
-		side.paths[name] = path
+	}
+	return nil
+})
+
+// upstream returns upstream's programs of version 3.7.
+func upstream(t testing.TB) tools {
+	t.Helper()
+	if err := buildUpstream(); err != nil {
+		harness.Missing(t, err.Error())
+	}
+	side := tools{label: "upstream", paths: map[string]string{}}
+	for name := range mains {
+		side.paths[name] = filepath.Join(upstreamDir, name)
 	}
 	return side
 }

@@ -35,10 +35,12 @@ use std::{env, thread};
 use rng::Rng;
 use world::World;
 
-/// Number of cases, unless more are requested.
-const CASES: u64 = 25_000;
+/// Number of cases of a full run, which the step `rust` of `.ci/long` requests.
+const FULL_CASES: u64 = 25_000;
 /// Number of `World`s (sets of permissions and requests) that run on the same two members, one after the other.
 const WORLDS_PER_LIFE: usize = 12;
+/// The same if no number of cases is requested. Then each pair runs only once.
+const WORLDS_PER_SHORT_LIFE: usize = 3;
 /// Number of pairs of members that run at the same time. Each pair waits for half of its time.
 const PAIRS: usize = 4;
 
@@ -48,14 +50,15 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 fn hidden_keys_have_no_influence() {
-    let cases = number("NONINTERFERENCE_CASES").unwrap_or(CASES);
+    let (cases, worlds) =
+        number("NONINTERFERENCE_CASES").map_or((1, WORLDS_PER_SHORT_LIFE), |cases| (cases, WORLDS_PER_LIFE));
     let only = number("NONINTERFERENCE_SEED");
     let mut seeds = 0..;
     let mut done = only.map_or_else(Totals::default, |seed| life(&[seed]));
     while only.is_none() && done.cases < cases {
         let lives: Vec<_> = (0..PAIRS)
             .map(|_| {
-                let seeds: Vec<u64> = seeds.by_ref().take(WORLDS_PER_LIFE).collect();
+                let seeds: Vec<u64> = seeds.by_ref().take(worlds).collect();
                 thread::spawn(move || life(&seeds))
             })
             .collect();
@@ -68,7 +71,7 @@ fn hidden_keys_have_no_influence() {
     assert!(granted * 3 > asked, "of {asked} requests only {granted} were granted");
     assert!(events * 20 > asked, "{asked} requests and only {events} responses of watches");
     // If these cases were rarer, a missing permission check might go unnoticed.
-    if only.is_none() && asked >= CASES {
+    if only.is_none() && asked >= FULL_CASES {
         assert!(
             attached > 100 && blind_deletions > 10,
             "{attached} keys attached, {blind_deletions} blind deletions"
