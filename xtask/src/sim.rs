@@ -1,4 +1,4 @@
-//! `cargo xtask sim`: builds the simulator in release mode and runs it with the current commit's id.
+//! `cargo xtask sim`: builds the simulator fully optimised and runs it with the current commit's id.
 
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 pub(crate) fn run(args: &[String]) -> Result<bool> {
     println!("commit {}", commit());
     let mut command = crate::cargo();
-    command.args(["run", "--quiet", "--release", "--locked", "--package", "sim", "--bin", "sim"]);
+    command.args(["run", "--quiet", "--profile=dist", "--locked", "--package", "sim", "--bin", "sim"]);
     if args.iter().any(|arg| arg == "--mutant") {
         command.args(["--features", "mutants"]);
     }

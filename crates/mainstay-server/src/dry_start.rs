@@ -12,10 +12,10 @@ use crate::{backups, features, plan, spelling};
 /// The reasons why a member would not start with these settings. Its data and the other members are not looked at.
 pub fn check_settings(settings: &Settings) -> Vec<Error> {
     let checks = [
-        features::check(settings),
         planned(settings),
         log(settings),
-        backups::plan(settings).map(drop),
+        // Both would report a missing object store.
+        features::check(settings).and_then(|()| backups::plan(settings).map(drop)),
         key(settings),
     ];
     checks.into_iter().filter_map(Result::err).collect()

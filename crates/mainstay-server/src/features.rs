@@ -7,7 +7,14 @@ use config::{Discovery, Settings};
 /// Names the flag and the feature.
 pub(crate) fn check(settings: &Settings) -> Result<()> {
     let discovers = !matches!(settings.cluster.discovery, Discovery::None);
-    require(settings.backup.is_some(), "--backup-to", cfg!(feature = "backups"), "backups")?;
+    let location = settings.backup.as_ref().and_then(|backup| backup.to.split_once("://"));
+    let has_bucket = location.is_some_and(|(scheme, _)| scheme != "file");
+    require(
+        has_bucket,
+        "--backup-to with an object store",
+        cfg!(feature = "object-stores"),
+        "object-stores",
+    )?;
     require(discovers, "--discovery-srv or --discovery-token", cfg!(feature = "discovery"), "discovery")?;
     require(
         settings.monitoring.tracing.is_some(),
@@ -18,9 +25,6 @@ pub(crate) fn check(settings: &Settings) -> Result<()> {
 }
 
 fn require(is_set: bool, flag: &str, is_built: bool, feature: &str) -> Result<()> {
-    ensure!(
-        !is_set || is_built,
-        "{flag} needs the feature `{feature}` of mainstay-server: enable it in Cargo.toml"
-    );
+    ensure!(!is_set || is_built, usertext::needs_feature(flag, feature));
     Ok(())
 }

@@ -1,6 +1,9 @@
 //! Selects the program and its command. Messages, output streams and exit codes match etcd's
 //! (contract/semantics.md 11.8).
 
+#[cfg_attr(not(feature = "kubernetes"), path = "cli/kubernetes/absent.rs")]
+mod kubernetes;
+
 use std::{
     ffi::OsString,
     io::{self, Write},
@@ -8,10 +11,8 @@ use std::{
     process::ExitCode,
 };
 
-use apiserver::{Program, Settings};
 use cmdline::words;
 use config::{Command, LoadError, Notice, Sources};
-use mainstay::apiserver::past;
 use mainstay_server::program::{certificate_for_proxy, log_notices, text_of};
 
 use crate::{check, logging};
@@ -36,7 +37,7 @@ pub(crate) fn run(args: impl Iterator<Item = OsString>, run_server: RunServer) -
         "etcd" => etcd(&args, run_server),
         "etcdctl" => etcdctl::run(&args, etcdctl::Usual::default()),
         "etcdutl" => as_text(&args[1..], |args| ExitCode::from(etcdutl::run(args))),
-        "kube-apiserver" => as_text(&args[1..], |args| apiserver(Program::Kubernetes, args)),
+        "kube-apiserver" => as_text(&args[1..], kubernetes::kube_apiserver),
         _ => mainstay(&args, run_server),
     }
 }
@@ -68,7 +69,7 @@ fn mainstay(args: &[String], run_server: RunServer) -> ExitCode {
         }
         Some("server") => etcd(&[&args[..1], &args[2..]].concat(), run_server),
         Some("demo") => demo(&args[1..]),
-        Some("apiserver") => as_text(&args[2..], |args| apiserver(Program::Mainstay, args)),
+        Some("apiserver") => as_text(&args[2..], kubernetes::apiserver),
         // Other words have always been ignored.
         Some("version") if cli::check_words(&args[1..]).is_ok() => cli::version(&args[1..], &version()),
         Some("version" | "--version") => {
@@ -162,64 +163,6 @@ fn trial_settings(args: &[String]) -> Result<config::Settings, String> {
         Ok(Command::Help | Command::Version) => Err("these flags start no member".to_owned()),
         Err(LoadError::Logged { notices, .. }) => Err(mainstay_server::program::reason(&notices)),
         Err(error) => Err(error.to_string()),
-    }
-}
-
-/// Runs the Kubernetes API server.
-fn apiserver(program: Program, words: &[String]) -> ExitCode {
-    let is_ours = program == Program::Mainstay;
-    let past = if is_ours { past::Request::parse(words) } else { Ok(None) };
-    match Settings::check_values(words).and(past) {
-        Ok(None) => {}
-        Ok(Some(request)) => {
-            return cli::load_past(request.flags.clone(), request.prefix().as_bytes()).map_or_else(
-                |code| code,
-                |loaded| serve_api(logging::start_default(), || request.serve(loaded)),
-            );
-        }
-        Err(text) => {
-            complain(&format!("Error: {text}\n"));
-            return ExitCode::from(MISUSED);
-        }
-    }
-    let settings = match Settings::parse(program, words) {
-        Ok(apiserver::Command::Serve(settings)) => *settings,
-        Ok(apiserver::Command::Check(settings, unused)) => {
-            return serve_api(logging::start_quiet(), || mainstay::apiserver::check(*settings, &unused));
-        }
-        Ok(apiserver::Command::Help(text)) => {
-            print(&if is_ours { text + &past::help() } else { text });
-            return ExitCode::SUCCESS;
-        }
-        Ok(apiserver::Command::Version) => {
-            let wanted = std::env::var(apiserver::VERSION_VARIABLE).unwrap_or_default();
-            print(&format!("Kubernetes {}\n", apiserver::Release::of(&wanted).unwrap_or_default().version()));
-            return ExitCode::SUCCESS;
-        }
-        Err(text) => {
-            complain(&format!("Error: {text}\n"));
-            return ExitCode::from(FAILED);
-        }
-    };
-    // A store in this process would log a page about Raft before the address.
-    let is_quiet = settings.data_dir.is_some() && !settings.is_verbose;
-    let log = if is_quiet { logging::start_quiet() } else { logging::start_default() };
-    serve_api(log, || mainstay::apiserver::run(settings))
-}
-
-/// Runs an API server. `log` is the result of starting its log.
-fn serve_api(log: io::Result<()>, run: impl FnOnce() -> anyhow::Result<()>) -> ExitCode {
-    if let Err(error) = log {
-        complain(&format!("{error}\n"));
-    }
-    let ended = run();
-    telemetry::log::flush();
-    match ended {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            complain(&format!("Error: {}\n", text_of(&error)));
-            ExitCode::from(FAILED)
-        }
     }
 }
 
@@ -329,10 +272,19 @@ fn fail(notices: &[Notice], log: Option<&config::Log>) -> ExitCode {
     ExitCode::from(FAILED)
 }
 
-/// The output of `etcd --version`, with Mainstay's version in place of Go's.
+/// The output of `etcd --version`, with Mainstay's version in place of Go's. A last line names the features that were left out.
 fn version() -> String {
+    let features = [
+        ("discovery", cfg!(feature = "discovery")),
+        ("kubernetes", cfg!(feature = "kubernetes")),
+        ("object-stores", cfg!(feature = "object-stores")),
+    ];
+    let missing: Vec<&str> =
+        features.iter().filter(|(_, is_built)| !is_built).map(|(name, _)| *name).collect();
+    let without =
+        if missing.is_empty() { String::new() } else { format!("Built Without: {}\n", missing.join(", ")) };
     format!(
-        "etcd Version: {}\nGit SHA: {}\nMainstay Version: {}\nOS/Arch: {}/{}\n",
+        "etcd Version: {}\nGit SHA: {}\nMainstay Version: {}\nOS/Arch: {}/{}\n{without}",
         node::SERVER_VERSION,
         option_env!("GIT_SHA").unwrap_or("Not provided"),
         env!("CARGO_PKG_VERSION"),

@@ -58,6 +58,7 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
         time: time(flag::FOR),
     };
     if flags.get(flag::KUBERNETES) {
+        ensure!(cfg!(feature = "kubernetes"), usertext::needs_feature("--kubernetes", "kubernetes"));
         let is_plain = plan.members == 1 && plan.load == 0 && plan.kill_every.is_none();
         ensure!(is_plain, "--kubernetes cannot be used with --nodes, --load or --kill-leader-every");
         kubernetes::run(plan.time)?;

@@ -2,6 +2,7 @@
 
 pub mod advice;
 pub mod allocator;
+#[cfg(feature = "kubernetes")]
 pub mod apiserver;
 pub mod demo;
 mod memory;

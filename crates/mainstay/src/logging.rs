@@ -37,6 +37,7 @@ pub(crate) fn start_default() -> io::Result<()> {
 ///
 /// # Errors
 /// Fails if the writer cannot be started.
+#[cfg(feature = "kubernetes")]
 pub(crate) fn start_quiet() -> io::Result<()> {
     log::start(Level::Warn, Format::Json, &[Output::Stderr])
 }

@@ -9,7 +9,7 @@ use crate::home::Home;
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Starts the demo, and pastes its variables.
-fn demo() -> (Process, Home) {
+pub(crate) fn demo() -> (Process, Home) {
     let home = Home::new();
     let mut demo = Process::start(&mut home.shell("exec mainstay demo --stay >&2")).unwrap();
     demo.wait_for_line(TIMEOUT, "Ctrl-C").unwrap();

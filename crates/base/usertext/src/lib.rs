@@ -30,6 +30,14 @@ pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// The error for a request that needs a Cargo feature which was left out.
+pub fn needs_feature(request: &str, feature: &str) -> String {
+    format!(
+        "{request} needs the feature `{feature}`, which this build lacks; use a released binary, or build with that \
+         Cargo feature"
+    )
+}
+
 /// The value of a variable; `None` if it is unset or empty. A trailing carriage return, left by an environment file
 /// written on Windows, is stripped.
 pub fn value_of<'a>(variables: &'a [(String, String)], name: &str) -> Option<&'a str> {

@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn flags_need_their_features() {
         for (config, feature, is_built) in [
-            (Config::new("d").backup_to("/backup"), "`backups`", cfg!(feature = "backups")),
+            (Config::new("d").backup_to("/backup"), "", true),
+            (Config::new("d").backup_to("s3://bucket/a"), "`object-stores`", cfg!(feature = "object-stores")),
             (Config::new("d").flag("discovery-srv", "a.test"), "`discovery`", cfg!(feature = "discovery")),
             (Config::new("d").flag("enable-distributed-tracing", true), "`traces`", cfg!(feature = "traces")),
         ] {

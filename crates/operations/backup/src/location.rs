@@ -227,7 +227,10 @@ fn open_bucket(scheme: &str, name: &str, access: Access) -> std::result::Result<
 
 #[cfg(not(feature = "object-stores"))]
 fn open_bucket(scheme: &str, _name: &str, _access: Access) -> std::result::Result<Target, String> {
-    Err(format!("{scheme}:// is not supported by this build; use a directory"))
+    Err(format!(
+        "{scheme}:// is not supported: {}",
+        usertext::needs_feature("an object store", "object-stores")
+    ))
 }
 
 impl Target {

@@ -11,8 +11,11 @@ pub mod fuzzing;
 mod registry;
 mod service;
 mod srv;
+#[cfg_attr(not(feature = "dns"), path = "system/absent.rs")]
+mod system;
 
 pub use clients::{ClientEndpoint, client_endpoints};
 pub use error::DiscoveryError;
 pub use service::join;
-pub use srv::{Found, Names, Service, SystemNames, from_dns};
+pub use srv::{Found, Names, Service, from_dns};
+pub use system::SystemNames;

@@ -4,6 +4,7 @@
 //! The command then applies its changes, looks at the cluster again, and notes in the goal whatever is not as planned.
 //! Exit code 0 comes only from [`Goal::reached`].
 
+#[cfg_attr(not(feature = "kubernetes"), path = "change/readable/absent.rs")]
 pub(crate) mod readable;
 
 use std::io::{self, IsTerminal};

@@ -1,14 +1,14 @@
 //! Checks that a member connects from an address that its certificate names. Certificates without host names
 //! and addresses are accepted from everywhere (upstream: client/pkg/transport/listener_tls.go, checkCertSAN).
 
+#[cfg_attr(not(feature = "dns"), path = "origin/reverse/libc.rs")]
+mod reverse;
+
 use std::{
     net::{IpAddr, SocketAddr},
     pin::Pin,
 };
 
-use hickory_resolver::{
-    TokioResolver, config::ResolverConfig, net::runtime::TokioRuntimeProvider, proto::rr::RData,
-};
 use tokio::net::lookup_host;
 
 use tls::der;
@@ -26,8 +26,15 @@ pub enum OriginError {
     Unreadable,
     #[error("x509: certificate is valid for {}, not {host}", join(.addresses))]
     Address { host: IpAddr, addresses: Vec<IpAddr> },
-    #[error("tls: {:?} does not match any of DNSNames {names:?}", host.to_string())]
+    #[error("tls: {:?} does not match any of DNSNames {names:?}{}", host.to_string(), lookup_limit())]
     Name { host: IpAddr, names: Vec<String> },
+}
+
+fn lookup_limit() -> String {
+    if cfg!(feature = "dns") {
+        return String::new();
+    }
+    format!(" ({})", usertext::needs_feature("finding more than the first name of an address", "discovery"))
 }
 
 fn join(addresses: &[IpAddr]) -> String {
@@ -65,30 +72,7 @@ fn has_name(host: IpAddr, names: &[String]) -> Pin<Box<dyn Future<Output = bool>
 
 /// Whether a reverse lookup of the address returns one of `names`, which may begin with `*.`.
 async fn is_called(host: IpAddr, names: &[String]) -> bool {
-    let Some(resolver) = resolver() else { return false };
-    names_of(&resolver, host).await.iter().any(|called| fits(called, names))
-}
-
-/// The system's reverse lookup cannot be used: it returns a single name, which may not be the one in the
-/// certificate.
-fn resolver() -> Option<TokioResolver> {
-    let builder = TokioResolver::builder_tokio().unwrap_or_else(|_| {
-        // Without name servers there may still be a hosts file.
-        let no_servers = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
-        TokioResolver::builder_with_config(no_servers, TokioRuntimeProvider::default())
-    });
-    builder.build().ok()
-}
-
-/// All names of an address in the hosts file, or else in DNS.
-async fn names_of(resolver: &TokioResolver, host: IpAddr) -> Vec<String> {
-    // A failed lookup means that there are no names.
-    let Ok(found) = resolver.reverse_lookup(host).await else { return Vec::new() };
-    let names = found.answers().iter().filter_map(|record| match &record.data {
-        RData::PTR(name) => Some(name.to_ascii()),
-        _ => None,
-    });
-    names.map(|name| name.trim_end_matches('.').to_owned()).collect()
+    reverse::names(host).await.iter().any(|called| fits(called, names))
 }
 
 /// Compares without regard to case, because the hosts file is read in lower case.
@@ -115,9 +99,6 @@ async fn resolves_to(host: IpAddr, names: &[String]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use hickory_resolver::Hosts;
     use rcgen::{CertificateParams, KeyPair};
 
     use super::*;
@@ -150,15 +131,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_has_all_its_names() {
-        let mut hosts = Hosts::default();
-        let file = "192.0.2.7 m1 m1.cluster.example\n192.0.2.8 m2\n192.0.2.7 third\n";
-        hosts.read_hosts_conf(file.as_bytes()).unwrap();
-        let mut resolver = resolver().unwrap();
-        resolver.set_hosts(Arc::new(hosts));
-        let mut names = names_of(&resolver, "192.0.2.7".parse().unwrap()).await;
-        names.sort();
-        assert_eq!(names, ["m1", "m1.cluster.example", "third"]);
+    async fn the_loopback_address_has_a_name() {
+        let names = reverse::names(IpAddr::from([127, 0, 0, 1])).await;
+        assert!(names.iter().any(|name| name.starts_with("localhost")), "{names:?}");
     }
 
     #[test]

@@ -30,12 +30,10 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    kubernetes::{self, DEFINITIONS, Decoded, split},
+    kubernetes::{self, DEFINITIONS, Decoded, REGISTRY, split},
     output::quoted,
 };
 
-/// The usual end of an API server's prefix.
-const REGISTRY: &str = "/registry/";
 /// The API server's own records, which it never encrypts.
 const NEVER_ENCRYPTED: [&str; 3] = ["ranges", "masterleases", "peerserverleases"];
 

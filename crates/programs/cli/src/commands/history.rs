@@ -41,7 +41,7 @@ pub(crate) async fn run(context: Context) -> Done {
             Err(_) => Since::Time(crate::time::read(text)?),
         },
     };
-    let mut printer = Printer::new(&context, since);
+    let mut printer = Printer::new(&context, since)?;
     let mut timeline = Timeline::open(&context, matches!(since, Since::Time(_))).await?;
     timeline.read(&span, since, &mut |event| printer.hear(event)).await?;
     let ends_deleted = printer.ends_deleted;
@@ -100,11 +100,11 @@ struct Printer {
 }
 
 impl Printer {
-    fn new(context: &Context, since: Since) -> Printer {
-        Printer {
+    fn new(context: &Context, since: Since) -> Done<Printer> {
+        Ok(Printer {
             format: context.format,
             since,
-            viewer: (!context.flags.get(flag::KEYS_ONLY)).then(|| Viewer::new(context)),
+            viewer: (!context.flags.get(flag::KEYS_ONLY)).then(|| Viewer::new(context)).transpose()?,
             texts: BTreeMap::new(),
             lineage: None,
             gap: None,
@@ -112,7 +112,7 @@ impl Printer {
             rows: Vec::new(),
             has_versions: false,
             ends_deleted: false,
-        }
+        })
     }
 
     fn hear(&mut self, event: Event) -> Done {

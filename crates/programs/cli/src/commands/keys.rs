@@ -48,7 +48,7 @@ pub(crate) async fn get(context: Context) -> Done {
     let bare = span.is_one() && !keys_only;
     let mut list = output::LongList::new(context.format, kv::HEADS);
     let mut found = false;
-    let mut viewer = Viewer::if_asked(&context).filter(|_| !keys_only);
+    let mut viewer = Viewer::if_asked(&context)?.filter(|_| !keys_only);
     kv::pages_of(
         async |request| keys.range(request).await,
         request,

@@ -26,7 +26,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let keys_only = context.flags.get(flag::KEYS_ONLY);
     let count = context.flags.get(flag::COUNT);
     watches.add(create).await;
-    let mut viewer = Viewer::if_asked(&context).filter(|_| !keys_only);
+    let mut viewer = Viewer::if_asked(&context)?.filter(|_| !keys_only);
     let mut seen = 0;
     loop {
         let reply = watches.next().await?.reply;

@@ -3,6 +3,7 @@
 mod incidents;
 mod listing;
 mod moment;
+#[cfg(feature = "kubernetes")]
 mod namespace;
 
 use backup::undo::{Action, Change, Changes, Outcome, Progress as Step, Undo};
@@ -35,6 +36,8 @@ const STOP_THE_CAUSE: &str = "stop what deletes or writes them, and undo again";
 pub(crate) async fn run(context: Context) -> Done {
     let server = ApiServer::new(&context)?;
     let context = moment::settle(context).await?;
+    // In other builds, `ApiServer::new` has refused the flag.
+    #[cfg(feature = "kubernetes")]
     if context.flags.changed(flag::NAMESPACE) {
         return namespace::run(&context, &server, &actions(&context)?).await;
     }
