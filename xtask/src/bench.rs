@@ -1,7 +1,10 @@
 //! `cargo xtask bench`: compares our performance with etcd 3.7, stores all figures in `docs/performance`, and writes
-//! the tables of `docs/performance.md` from them. `cargo xtask bench PART...` measures only these parts, and keeps the
-//! figures of the others. `cargo xtask bench failover` measures only what `docs/failover.md` shows.
+//! the tables of the README and of `docs/performance.md` from them. `cargo xtask bench PART...` measures only these parts,
+//! and keeps the figures of the others. `cargo xtask bench failover` measures only what `docs/failover.md` shows.
 
+mod headline;
+mod pages;
+mod subject;
 mod tables;
 
 use std::{
@@ -10,21 +13,21 @@ use std::{
     process::{Command, Stdio},
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
-use crate::{cargo, dist, report, root, target};
+use self::subject::Subject;
+use crate::{cargo, root, target};
 
 /// The parts: the key in `figures.json`, and the command of `bench` with its options.
-const PARTS: [(&str, &str); 13] = [
-    (
-        "everyday",
-        "compare --rounds 3 --members 3 --tls 1 --secs 3 --only everyday-0,everyday-50,everyday-300",
-    ),
+const PARTS: [(&str, &str); 16] = [
+    ("everyday", "compare --rounds 3 --members 3 --tls 1 --secs 3 --only everyday-300"),
+    ("light", "compare --rounds 3 --members 3 --tls 1 --secs 3 --only everyday-0,everyday-50"),
     ("cold", "compare --rounds 3 --members 3 --tls 1 --only cold-50,cold-300"),
     ("quiet", "compare --rounds 3 --only quiet"),
     (APISERVER, "-mix 1000 -rounds 3"),
-    ("one-member", "compare --rounds 3 --requests 60000 --only put,put-4k,latency,get,update,list"),
+    ("full-load", "compare --rounds 3 --requests 60000 --only put-4k,get"),
+    ("one-member", "compare --rounds 3 --requests 60000 --only put,latency,update,list"),
     ("million-keys", "compare --rounds 1 --keys 1000000 --only memory"),
     ("maintenance", "compare --rounds 1 --keys 500000 --only stalls"),
     ("three-members", "compare --rounds 1 --members 3 --requests 30000 --only put,get"),
@@ -35,12 +38,17 @@ const PARTS: [(&str, &str); 13] = [
         "compare --rounds 1 --only serializable,kubernetes,watch-100,watch-1000,watch-keys,leases,catch-up,compactions",
     ),
     ("threads", "threads"),
+    (KILLS, "-rows kill,kills"),
     (SOAK, "soak"),
 ];
 /// The soak test needs 55 GB and 40 minutes, so it only runs when it is named.
 const SOAK: &str = "soak";
 /// Its options are those of the interop suite's `cmd/apiservers`.
 const APISERVER: &str = "apiserver";
+/// Rows of `cmd/failover`, whose record is `failover.json`.
+const KILLS: &str = "kills";
+/// What the name `readme` stands for.
+const README_PARTS: [&str; 4] = ["everyday", APISERVER, "full-load", KILLS];
 
 pub(crate) const SUITE: &str = "tests/interop/suite";
 
@@ -53,7 +61,15 @@ pub(crate) struct Tools {
 
 impl Tools {
     pub(crate) fn build(root: &Path) -> Result<Tools> {
-        done(cargo().args(["build", "--release", "--locked", "--package", "bench"]).current_dir(root))?;
+        done(
+            cargo()
+                .args(["build", "--profile=dist", "--locked", "--package=bench", "--bin=bench"])
+                .current_dir(root),
+        )?;
+        Tools::with_generator(root, target(root).join("dist/bench"))
+    }
+
+    fn with_generator(root: &Path, bench: PathBuf) -> Result<Tools> {
         let clients = target(root).join("bench/everyday");
         done(
             Command::new("go")
@@ -62,7 +78,7 @@ impl Tools {
                 .arg("./cmd/everyday")
                 .current_dir(root.join(SUITE)),
         )?;
-        Ok(Tools { bench: target(root).join("release/bench"), clients })
+        Ok(Tools { bench, clients })
     }
 
     /// The command that compares two servers.
@@ -73,48 +89,117 @@ impl Tools {
     }
 }
 
-/// Builds both servers, measures the parts with these names, or all, and writes the page. The machine should be
-/// otherwise idle.
+/// The words after `bench`.
+#[derive(Default)]
+struct Options {
+    /// Empty for a whole run.
+    parts: Vec<&'static str>,
+    binary: Option<PathBuf>,
+    commit: Option<String>,
+    generator: Option<PathBuf>,
+    /// One short round, whose figures go to copies of the pages.
+    is_smoke_test: bool,
+}
+
+impl Options {
+    fn parse(words: &[String]) -> Result<Options> {
+        let known = PARTS.map(|(name, _)| name);
+        let file = |path: &String| fs::canonicalize(path).with_context(|| format!("cannot open {path}"));
+        let mut options = Options::default();
+        let mut words = words.iter();
+        while let Some(word) = words.next() {
+            let mut value = || words.next().with_context(|| format!("{word} needs a value"));
+            match word.as_str() {
+                "--binary" => options.binary = Some(file(value()?)?),
+                "--commit" => options.commit = Some(value()?.clone()),
+                "--generator" => options.generator = Some(file(value()?)?),
+                "--smoke" => options.is_smoke_test = true,
+                "readme" => options.parts.extend(README_PARTS),
+                _ => match known.into_iter().find(|name| name == word) {
+                    Some(name) => options.parts.push(name),
+                    None => bail!("there is no part {word}; use readme, {} or failover", known.join(", ")),
+                },
+            }
+        }
+        let is_readme =
+            !options.parts.is_empty() && options.parts.iter().all(|part| README_PARTS.contains(part));
+        ensure!(is_readme || !options.is_smoke_test, "--smoke is for readme and its parts");
+        Ok(options)
+    }
+
+    fn wants(&self, part: &str) -> bool {
+        // A whole run ends with all rows of `cmd/failover`.
+        if self.parts.is_empty() { ![SOAK, KILLS].contains(&part) } else { self.parts.contains(&part) }
+    }
+
+    /// The words of a part. In a smoke test, `small` overrides its sizes.
+    fn sized(&self, words: &str, small: &str) -> String {
+        if self.is_smoke_test { format!("{words} {small}") } else { words.to_owned() }
+    }
+}
+
+/// Measures the named parts, or all, and writes the pages. The machine should be otherwise idle.
 ///
 /// # Errors
 /// Returns an error if a build or a server fails.
-pub(crate) fn run(names: &[String]) -> Result<bool> {
-    let known = PARTS.map(|(name, _)| name);
-    for name in names {
-        ensure!(
-            known.contains(&name.as_str()),
-            "there is no part {name}; use {} or failover",
-            known.join(", ")
-        );
-    }
-    let is_wanted =
-        |name: &str| if names.is_empty() { name != SOAK } else { names.iter().any(|own| own == name) };
+pub(crate) fn run(words: &[String]) -> Result<bool> {
     let root = root()?;
-    let program = dist::build(&root)?;
-    let mainstay = format!("{} server", program.display());
-    let tools = Tools::build(&root)?;
+    if words == ["pages"] {
+        return pages::write(&root).map(|()| true);
+    }
+    let options = Options::parse(words)?;
+    let subject = match (&options.binary, &options.commit) {
+        (Some(binary), Some(commit)) => Subject::given(&root, binary.clone(), commit)?,
+        (None, None) => Subject::build(&root)?,
+        _ => bail!("give --binary together with --commit, from which it was built"),
+    };
     let out = target(&root).join("bench");
-    done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(root.join(SUITE)))?;
-    for (name, words) in PARTS.into_iter().filter(|(name, _)| is_wanted(name)) {
-        let figures = if let Some(options) = words.strip_prefix("compare ") {
-            let mut bench = tools.compare(&mainstay, "tests/interop/bin/etcd-3.7", options);
+    let pages_root = if options.is_smoke_test { out.join("smoke") } else { root.clone() };
+    if options.is_smoke_test {
+        pages::copy(&root, &pages_root)?;
+        println!("the pages and records of this test go to {}", pages_root.display());
+    }
+    let mainstay = format!("{} server", subject.program.display());
+    // Some parts need no generator, whose build takes minutes.
+    let tools = || match &options.generator {
+        Some(generator) => Tools::with_generator(&root, generator.clone()),
+        None => Tools::build(&root),
+    };
+    build_etcd(&root)?;
+    for (name, words) in PARTS.into_iter().filter(|(name, _)| options.wants(name)) {
+        let figures = if let Some(words) = words.strip_prefix("compare ") {
+            let words = options.sized(words, "--rounds 1 --secs 1 --requests 1000");
+            let mut bench = tools()?.compare(&mainstay, "tests/interop/bin/etcd-3.7", &words);
             done(bench.arg("--out").arg(&out).current_dir(&root))?;
             fs::read(out.join("bench.json"))?
         } else if name == APISERVER {
-            compare_apiservers(&root, &program, words)?
+            compare_apiservers(&root, &subject.program, &options.sized(words, "-mix 16 -rounds 1"))?
+        } else if name == KILLS {
+            measure_faults(&root, &pages_root, &subject, options.sized(words, "-kills 2").split(' '))?;
+            continue;
         } else {
             // The figures of a run that missed a target are stored too.
-            Command::new(&tools.bench).args([words, &mainstay]).stderr(Stdio::inherit()).output()?.stdout
+            Command::new(tools()?.bench).args([words, &mainstay]).stderr(Stdio::inherit()).output()?.stdout
         };
-        let figures =
+        let mut figures: Value =
             serde_json::from_slice(&figures).with_context(|| format!("measuring {name} has failed"))?;
-        store(&root, name, figures)?;
+        if let Some(fields) = figures.as_object_mut() {
+            fields.insert("build".to_owned(), subject.build.as_str().into());
+        }
+        pages::store(&pages_root, name, figures)?;
         if let Ok(plot) = fs::read(out.join("latency.svg")) {
-            fs::write(root.join("docs/performance/latency.svg"), plot)?;
+            fs::write(pages_root.join("docs/performance/latency.svg"), plot)?;
             fs::remove_file(out.join("latency.svg"))?;
         }
     }
-    if names.is_empty() { failover(&[]) } else { Ok(true) }
+    if options.parts.is_empty() {
+        measure_faults(&root, &root, &subject, all_faults())?;
+    }
+    Ok(true)
+}
+
+fn build_etcd(root: &Path) -> Result<()> {
+    done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(root.join(SUITE)))
 }
 
 /// Builds upstream's API server, and returns the figures of the comparison as JSON.
@@ -126,24 +211,6 @@ fn compare_apiservers(root: &Path, program: &Path, options: &str) -> Result<Vec<
     Ok(compare.stderr(Stdio::inherit()).output()?.stdout)
 }
 
-const FIGURES: &str = "docs/performance/figures.json";
-const PAGE: &str = "docs/performance.md";
-
-/// The page that has a table.
-fn page_of(table: &str) -> &'static str {
-    if table == SOAK { "docs/benchmarks.md" } else { PAGE }
-}
-
-/// Replaces the figures of one part, and writes the tables again.
-fn store(root: &Path, part: &str, figures: Value) -> Result<()> {
-    let mut all: Value = serde_json::from_slice(&fs::read(root.join(FIGURES))?)?;
-    all[part] = figures;
-    fs::write(root.join(FIGURES), format!("{all:#}\n"))?;
-    tables::all(&all).iter().try_for_each(|(name, table)| {
-        report::replace(&root.join(page_of(name)), &tables::begin(name), tables::END, table)
-    })
-}
-
 /// Measures how long clients wait when a member is in trouble, and writes `docs/failover.md`. `flags` are
 /// those of `tests/interop/suite/cmd/failover`.
 ///
@@ -151,42 +218,41 @@ fn store(root: &Path, part: &str, figures: Value) -> Result<()> {
 /// Returns an error if a build or a measurement fails.
 pub(crate) fn failover(flags: &[String]) -> Result<bool> {
     let root = root()?;
-    let mainstay = dist::build(&root)?;
-    let suite = root.join(SUITE);
-    done(Command::new("go").args(["run", "./cmd/build", "etcd-3.7"]).current_dir(&suite))?;
-    let rows = if env::var_os("KUBE_APISERVER").is_some() {
-        "all"
-    } else {
-        eprintln!("KUBE_APISERVER is not set, so the rows with kube-apiserver keep their old figures");
-        "table,plot,elections"
-    };
-    let mut measure = Command::new("go");
-    measure.args(["run", "./cmd/failover", "-write", "-rows", rows]).args(flags);
-    done(measure.env("MAINSTAY_BIN", mainstay).env_remove("TARGET_BIN").current_dir(suite))?;
+    let subject = Subject::build(&root)?;
+    build_etcd(&root)?;
+    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+    measure_faults(&root, &root, &subject, [&all_faults()[..], &flags].concat())?;
     Ok(true)
+}
+
+fn all_faults() -> [&'static str; 2] {
+    if env::var_os("KUBE_APISERVER").is_some() {
+        return ["-rows", "all"];
+    }
+    eprintln!("KUBE_APISERVER is not set, so the rows with kube-apiserver keep their old figures");
+    ["-rows", "table,plot,elections"]
+}
+
+fn measure_faults<'a>(
+    root: &Path,
+    pages_root: &Path,
+    subject: &Subject,
+    flags: impl IntoIterator<Item = &'a str>,
+) -> Result<()> {
+    let mut measure = Command::new("go");
+    measure
+        .args(["run", "./cmd/failover", "-write", "-build", &subject.build, "-docs"])
+        .arg(pages_root.join("docs"))
+        .args(flags);
+    let measured = done(
+        measure.env("MAINSTAY_BIN", &subject.program).env_remove("TARGET_BIN").current_dir(root.join(SUITE)),
+    );
+    // If one row has failed, the others are stored.
+    measured.and(pages::write(pages_root))
 }
 
 pub(crate) fn done(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(status.success(), "{command:?}: {status}");
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_page_is_short_and_shows_the_stored_figures() {
-        let read = |name| fs::read_to_string(root().unwrap().join(name)).unwrap();
-        let figures = serde_json::from_str(&read(FIGURES)).unwrap();
-        for (name, table) in tables::all(&figures) {
-            assert!(
-                read(page_of(name)).contains(&format!("{}\n{table}\n{}", tables::begin(name), tables::END)),
-                "{table}"
-            );
-            assert!(!table.contains("NaN"), "a figure is missing: {table}");
-        }
-        assert!(read(PAGE).lines().count() <= 100);
-    }
 }

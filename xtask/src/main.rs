@@ -53,10 +53,18 @@ usage: cargo xtask instructions [--write]
 
   --write         store them
 
-usage: cargo xtask bench [PART...]
+usage: cargo xtask bench [PART...] [--binary FILE --commit COMMIT] [--generator FILE] [--smoke]
 
   measures us beside etcd 3.7 for 30 to 60 minutes and writes docs/performance.md and docs/failover.md; the machine should do nothing else.
-  With parts of docs/performance/figures.json, such as everyday or soak, only these are measured
+  With parts of docs/performance/figures.json, such as everyday or soak, only these are measured; readme names those of the README
+
+  --binary FILE     measures this binary, which was built from COMMIT, instead of building one
+  --generator FILE  the program of tests/bench, instead of building it
+  --smoke           tries the tools in one short round, and writes only to copies of the pages
+
+usage: cargo xtask bench pages
+
+  measures nothing, and writes the README and docs/performance.md from the records
 
 usage: cargo xtask bench failover [FLAGS]
 

@@ -44,6 +44,8 @@ impl Repository {
         for file in ["crates/lib.rs", "tests/compat/releases.tsv", "xtask/lib.rs"] {
             repository.write(file, "");
         }
+        repository.write("Cargo.toml", "version = \"1.2.3\"\n");
+        repository.write("README.md", &readme(&["1.2.3 at abc"]));
         repository.git(&["init", "--quiet"]);
         repository
     }
@@ -108,6 +110,14 @@ impl Repository {
         let cells: Vec<&str> = rows[0].split('\t').collect();
         (cells[1].to_owned(), cells[3].to_owned())
     }
+}
+
+/// A README with a figure of each of these builds.
+fn readme(builds: &[&str]) -> String {
+    let rows: String = builds.iter().map(|build| format!("| a figure | 1 | {build} |\n")).collect();
+    format!(
+        "<!-- figures: -->\n| | median | build |\n|---|---|---|\n{rows}<!-- end -->\n| another | table |\n"
+    )
 }
 
 /// The names of the real lanes, sorted.
@@ -200,6 +210,30 @@ fn a_step_fails_with_any_of_its_parts_and_with_a_skipped_test() {
         repository.commit();
         let run = repository.run(".ci/long step");
         assert_eq!(run.passed, passes, "{script}: {run:?}");
+    }
+}
+
+#[test]
+fn a_release_needs_figures_of_its_version() {
+    let repository = Repository::with_steps(&[("other", "", Some((1, 1)))]);
+    for (text, refused) in [
+        (readme(&["1.2.3 at abc", "1.2.3 at def"]), None),
+        (readme(&["1.2.3 at abc", "1.2.2 at def"]), Some("figures of 1.2.2 at def;")),
+        (readme(&["1.2.3 at abc with changes"]), Some("with changes;")),
+        (readme(&["1.2.3 at abc, void"]), Some("void;")),
+        (readme(&[]), Some("no named build")),
+        (
+            fs::read_to_string(e2e::root().join("README.md")).unwrap().replace(" at ", "-other at "),
+            Some("-other at "),
+        ),
+    ] {
+        repository.write("README.md", &text);
+        repository.commit();
+        let run = repository.run(".ci/long --may-release");
+        assert!(
+            run.passed == refused.is_none() && run.output.contains(refused.unwrap_or("allow")),
+            "{run:?}"
+        );
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) fn begin(table: &str) -> String {
 }
 
 /// A label, followed by the part, workload and name that locate the figure.
-type Row = (&'static str, &'static str, &'static str, &'static str);
+pub(super) type Row = (&'static str, &'static str, &'static str, &'static str);
 
 const ROWS: [Row; 12] = [
     (
@@ -22,14 +22,14 @@ const ROWS: [Row; 12] = [
     ),
     ("… resident memory of all members, MiB", "everyday", "everyday-300", "resident, MiB"),
     ("… p99 of an update, ms", "everyday", "everyday-300", "update p99, ms"),
-    ("50 updates/s: CPU, %", "everyday", "everyday-50", "CPU of all members, %"),
-    ("… p50 of an update, ms", "everyday", "everyday-50", "update p50, ms"),
-    ("… p50 of a get, ms", "everyday", "everyday-50", "get p50, ms"),
-    ("idle: CPU, %", "everyday", "everyday-0", "CPU of all members, %"),
+    ("50 updates/s: CPU, %", "light", "everyday-50", "CPU of all members, %"),
+    ("… p50 of an update, ms", "light", "everyday-50", "update p50, ms"),
+    ("… p50 of a get, ms", "light", "everyday-50", "get p50, ms"),
+    ("idle: CPU, %", "light", "everyday-0", "CPU of all members, %"),
     ("**Full load**: 256 B puts per second", "one-member", "put", "puts/s"),
-    ("4 KiB puts per second", "one-member", "put-4k", "puts/s"),
+    ("4 KiB puts per second", "full-load", "put-4k", "puts/s"),
     ("1 KiB updates per second, as kube-apiserver makes them", "one-member", "update", "updates/s"),
-    ("linearizable gets per second", "one-member", "get", "gets/s"),
+    ("linearizable gets per second", "full-load", "get", "gets/s"),
     ("lists per second (10,000 keys of 1 KiB each)", "one-member", "list", "lists/s"),
 ];
 
@@ -68,16 +68,16 @@ pub(super) fn all(figures: &Value) -> [(&'static str, String); 4] {
     ]
 }
 
-fn items(list: &Value) -> &[Value] {
+pub(super) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn number(value: &Value) -> f64 {
+pub(super) fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or(f64::NAN)
 }
 
 /// Formats a number with about three significant digits, with commas between thousands.
-fn short(value: f64) -> String {
+pub(super) fn short(value: f64) -> String {
     match value {
         1e6.. => format!("{:.1} million", value / 1e6),
         1e5.. => format!("{:.0},000", value / 1e3),
@@ -96,20 +96,32 @@ fn spread(values: &Value) -> String {
     format!("{median} ({min}–{max})")
 }
 
+pub(super) fn find<'a>(part: &'a Value, work: &str, name: &str) -> &'a Value {
+    items(&part["rows"])
+        .iter()
+        .find(|row| row["work"] == work && row["figure"] == name)
+        .unwrap_or(&Value::Null)
+}
+
+/// The version and the commit that were measured.
+pub(super) fn build(record: &Value) -> &str {
+    record["build"].as_str().unwrap_or("unknown")
+}
+
 fn comparison(figures: &Value, peer: &str, rows: &[Row]) -> String {
-    let mut lines = vec![format!("| | Mainstay | {peer} | ratio | floor |\n|---|---|---|---|---|")];
+    let mut lines =
+        vec![format!("| | Mainstay | {peer} | ratio | floor | build |\n|---|---|---|---|---|---|")];
     for &(label, part, work, name) in rows {
-        let row =
-            items(&figures[part]["rows"]).iter().find(|row| row["work"] == work && row["figure"] == name);
-        let row = row.unwrap_or(&Value::Null);
+        let row = find(&figures[part], work, name);
         // The floor (bare processes without a store) keeps no data, so its memory use is meaningless.
         let floor = row["floor"]["median"].as_f64().filter(|_| !name.starts_with("resident"));
         let ours = spread(&row["mainstay"]);
         let theirs = spread(&row["etcd"]);
         let ratio = short(number(&row["ratio"]));
         lines.push(format!(
-            "| {label} | {ours} | {theirs} | {ratio} | {} |",
-            floor.map(short).unwrap_or_default()
+            "| {label} | {ours} | {theirs} | {ratio} | {} | {} |",
+            floor.map(short).unwrap_or_default(),
+            build(&figures[part])
         ));
     }
     let parts: BTreeSet<&str> = rows.iter().map(|(_, part, ..)| *part).collect();

@@ -3,8 +3,8 @@
 // watchers. The operating system reports its memory and CPU time.
 //
 //	mainstay server --data-dir DIR &
-//	cargo build --release -p bench
-//	go run ./cmd/caches 127.0.0.1:2379 ../../../target/release/bench
+//	cargo build --profile dist -p bench
+//	go run ./cmd/caches 127.0.0.1:2379 ../../../target/dist/bench
 package main
 
 import (

@@ -12,7 +12,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -23,12 +22,14 @@ import (
 var (
 	rowNames    = flag.String("rows", "table", "rows or groups of rows, or all; -list shows them")
 	serverNames = flag.String("servers", "mainstay,etcd", "servers to measure")
-	runs        = flag.Int("runs", 3, "runs of each row of the table; their median is shown")
-	kills       = flag.Int("kills", 50, "kills in the row kills")
+	runs        = flag.Int("runs", 3, "runs of each other row of the table; their median is shown")
+	kills       = flag.Int("kills", 100, "kills of which the rows kill and kills are the median and the worst")
 	kubeKills   = flag.Int("kube-kills", 20, "kills in the rows with kube-apiserver, which KUBE_APISERVER names")
 	keys        = flag.Int("keys", 500_000, "keys in the row txn")
 	duration    = flag.Duration("duration", time.Minute, "how long elections are counted")
 	write       = flag.Bool("write", false, "store the measured figures in docs/failover.md, and keep the others")
+	build       = flag.String("build", "unknown", "the version and commit of Mainstay, which are stored with its figures")
+	docs        = flag.String("docs", "../../../docs", "the directory that -write changes")
 	logs        = flag.String("logs", "", "keep the members' logs in this directory")
 	verbose     = flag.Bool("v", false, "print the figures of each run, and the errors of its calls")
 	list        = flag.Bool("list", false, "list the rows")
@@ -72,7 +73,7 @@ func run() error {
 	measured, failure := measure(chosen, servers)
 	fmt.Print(measured.tables())
 	if *write {
-		return errors.Join(failure, measured.store(filepath.FromSlash("../../../docs")))
+		return errors.Join(failure, measured.store(*docs))
 	}
 	return failure
 }
@@ -91,6 +92,9 @@ func measure(chosen []row, servers []server) (results, error) {
 					return fmt.Errorf("%s, %s: %w", r.name, s.name, err)
 				}
 				fmt.Fprintf(os.Stderr, "%s, %s (%.0f s): %s\n", r.name, s.name, time.Since(begun).Seconds(), result.Figures)
+				if s.name == "mainstay" {
+					result.Build = *build
+				}
 				measured.add(r.name, s.name, result)
 				return nil
 			}

@@ -38,6 +38,8 @@ type result struct {
 	// Extent says how much was measured, such as "median of 3".
 	Extent string  `json:"extent,omitempty"`
 	Points []point `json:"points,omitempty"`
+	// Build is the version and commit of Mainstay.
+	Build string `json:"build,omitempty"`
 }
 
 // results are indexed by row and server.
@@ -81,7 +83,7 @@ func (f figures) show(name string) string {
 func (all results) tables() string {
 	var out strings.Builder
 	for _, group := range groups {
-		heading := fmt.Sprintf("### %s\n\n| case | figure | %s | %s |\n|---|---|---|---|\n", group.title, columns[0].title, columns[1].title)
+		heading := fmt.Sprintf("### %s\n\n| case | figure | %s | %s | build |\n|---|---|---|---|---|\n", group.title, columns[0].title, columns[1].title)
 		var lines string
 		for _, r := range rows {
 			if r.group == group.name && all[r.name] != nil {
@@ -98,9 +100,10 @@ func (all results) tables() string {
 func (r row) lines(ours, theirs result) (lines string) {
 	extents := slices.DeleteFunc(slices.Compact([]string{ours.Extent, theirs.Extent}), func(e string) bool { return e == "" })
 	title := fmt.Sprintf("%s (%s)", r.title, strings.Join(extents, "; etcd: "))
+	build := ours.Build
 	for _, name := range r.figures {
-		lines += fmt.Sprintf("| %s | %s | %s | %s |\n", title, strings.TrimSuffix(name, ", ms"), ours.Figures.show(name), theirs.Figures.show(name))
-		title = ""
+		lines += fmt.Sprintf("| %s | %s | %s | %s | %s |\n", title, strings.TrimSuffix(name, ", ms"), ours.Figures.show(name), theirs.Figures.show(name), build)
+		title, build = "", ""
 	}
 	return lines
 }

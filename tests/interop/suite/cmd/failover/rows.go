@@ -37,8 +37,8 @@ var (
 )
 
 var rows = []row{
-	{"kill", "table", "the leader's process is killed", ofLeader, medians(equipment{}, kill)},
-	{"kills", "table", "the leader is killed repeatedly", ofLeader, worstKill},
+	{"kill", "table", "the leader's process is killed", ofLeader, ofKills("median", median)},
+	{"kills", "table", "the leader is killed repeatedly", ofLeader, ofKills("worst", slices.Max)},
 	{"sigstop", "table", "the leader is frozen by SIGSTOP", ofLeader, medians(equipment{}, freeze)},
 	{"sigterm", "table", "the leader stops by SIGTERM", ofLeader, medians(equipment{}, terminate)},
 	{"hang", "table", "the leader's disk hangs", ofLeader, medians(withDisks, hang)},
@@ -64,12 +64,20 @@ func kill(t *trial) (figures, error) {
 	return t.survivors(0)
 }
 
-func worstKill(s server) (result, error) {
-	all, err := repeat(s, equipment{}, *kills, kill)
-	if err != nil {
-		return result{}, err
+// killed has the trials of each server, so that the median and the worst are of the same kills.
+var killed = map[string][]figures{}
+
+func ofKills(what string, reduce func([]float64) float64) func(server) (result, error) {
+	return func(s server) (result, error) {
+		if killed[s.name] == nil {
+			all, err := repeat(s, equipment{}, *kills, kill)
+			if err != nil {
+				return result{}, err
+			}
+			killed[s.name] = all
+		}
+		return result{Figures: summarize(killed[s.name], reduce), Extent: fmt.Sprintf("%s of %d", what, *kills)}, nil
 	}
-	return result{Figures: summarize(all, slices.Max), Extent: fmt.Sprintf("worst of %d", *kills)}, nil
 }
 
 func freeze(t *trial) (figures, error) {
