@@ -9,5 +9,6 @@ mod cli;
 mod features;
 mod home;
 mod kubeadm;
+#[cfg(feature = "default")]
 mod reference;
 mod tour;
