@@ -20,7 +20,7 @@ use super::{
     catalogue::{Catalogue, Drill, History, UsersDelta},
     delta::check::Contents,
     fork::Fork,
-    names::{DeltaName, Lineage},
+    names::{DeltaName, Lineage, Name},
     obstacle::Obstacle,
     time::Time,
 };
@@ -137,11 +137,18 @@ impl Coverage {
             let is_lost = |stored| users::is_lost(history, stored, given.contents);
             stored_users(history, given.expected).map(|stored| stored.is_some_and(is_lost))
         });
+        // A damaged object, or the loss of the last change, already explains what a delta misses.
+        let unexplained = newest.filter(|_| catalogue.damaged.is_empty() && !lacks_noted && !lacks_expected);
+        let lost_users =
+            unexplained.and_then(|history| users::after_loss(history, given.contents)).map(|next| {
+                let reason = "it is missing, and had a change of users, roles or permissions";
+                (format!("a delta before {}", Name::Delta(next)), reason.to_owned())
+            });
         let repair = given.expected.and_then(|expected| repair(catalogue, expected));
         let mut found = Coverage {
             ranges,
             gaps,
-            damaged: objects.chain(lineages).collect(),
+            damaged: objects.chain(lineages).chain(lost_users).collect(),
             users_until: newest.and_then(|history| users::until(history, given.contents)),
             has_lost_users: lacks_noted || lacks_expected,
             drill: catalogue.lineages.iter().rev().find_map(|history| history.drill.clone()),

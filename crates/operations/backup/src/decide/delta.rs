@@ -41,6 +41,7 @@ const NOTE_USERS: u64 = u64::MAX - 1;
 const NOTE_LINK: u64 = u64::MAX - 2;
 const NOTE_USERS_COPY: u64 = u64::MAX - 3;
 const NOTE_PIECE: u64 = u64::MAX - 4;
+const NOTE_USERS_EARLIER: u64 = u64::MAX - 5;
 /// The bytes that one note can carry.
 const PIECE_BYTES: usize = 15;
 
@@ -121,6 +122,9 @@ pub enum Record<'a> {
         /// The version of users after the change.
         version: UsersVersion,
     },
+    /// An earlier delta records a change of users to this version. That delta may have no revision, so no gap would show
+    /// its loss.
+    UsersEarlier(UsersVersion),
     /// The delta has all users, roles and permissions of a version, in the pieces that follow.
     UsersCopy {
         /// That version.
@@ -236,6 +240,10 @@ impl Builder {
     /// Must follow [`Builder::users`].
     pub(crate) fn users_change(&mut self, unchanged: Time, version: UsersVersion) {
         self.note(NOTE_USERS, unchanged.0, version.number());
+    }
+
+    pub(crate) fn users_earlier(&mut self, version: UsersVersion) {
+        self.note(NOTE_USERS_EARLIER, 0, version.number());
     }
 
     /// The copy consists of notes, so that earlier releases still read the delta.
@@ -397,6 +405,7 @@ fn parse_moments(payload: &[u8]) -> Option<Record<'static>> {
             Record::UsersChange { unchanged: Time(first), version: UsersVersion::from_number(second) }
         }
         NOTE_USERS_COPY => Record::UsersCopy { version: UsersVersion::from_number(second), bytes: first },
+        NOTE_USERS_EARLIER => Record::UsersEarlier(UsersVersion::from_number(second)),
         NOTE_PIECE => Record::Piece(*payload[8..].first_chunk()?),
         NOTE_LINK => Record::Link(Link {
             revision: first.cast_signed(),

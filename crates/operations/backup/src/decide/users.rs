@@ -4,7 +4,7 @@
 
 pub(crate) mod recorder;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{catalogue::Full, delta::Record, names::DeltaName, time::Time};
 
@@ -38,10 +38,33 @@ struct Change {
     version: UsersVersion,
 }
 
+/// Tells whether some deltas refer to a change of users that none of them records.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct References {
+    pub(crate) recorded: BTreeSet<UsersVersion>,
+    pub(crate) named: BTreeSet<UsersVersion>,
+}
+
+impl References {
+    pub(crate) fn add(&mut self, record: &Record<'_>) {
+        match *record {
+            Record::UsersChange { version, .. } => _ = self.recorded.insert(version),
+            Record::UsersEarlier(version) => _ = self.named.insert(version),
+            _ => {}
+        }
+    }
+
+    /// Whether such a change has led to a later version than this.
+    pub(crate) fn lack_change_after(&self, version: UsersVersion) -> bool {
+        self.named.difference(&self.recorded).any(|lost| *lost > version)
+    }
+}
+
 /// The changes of users in some deltas.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     changes: Vec<Change>,
+    pub(crate) references: References,
     copies: BTreeMap<UsersVersion, DeltaName>,
 }
 
@@ -82,6 +105,7 @@ pub(crate) enum UsersFrom<'a> {
 
 impl Changes {
     pub(crate) fn add(&mut self, name: DeltaName, record: &Record<'_>) {
+        self.references.add(record);
         match *record {
             Record::Users { since, auth_revision } => {
                 let version = UsersVersion { revision: auth_revision, is_enabled: false };

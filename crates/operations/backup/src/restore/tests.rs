@@ -344,6 +344,33 @@ fn a_lost_or_unreadable_copy_of_users_is_reported() {
 }
 
 #[test]
+fn a_lost_change_of_users_is_reported_if_a_later_delta_or_the_state_names_it() {
+    let version = crate::decide::users::UsersVersion { revision: 4, is_enabled: true };
+    for (is_in_state, is_lost) in [(false, false), (false, true), (true, false), (true, true)] {
+        let scene = Scene::new();
+        let mut delta = Builder::default();
+        if !is_lost {
+            delta.users(MOMENT, version.revision);
+            delta.users_change(Time(1), version);
+            delta.users_copy(version, &database::users::Users::default().pack().unwrap());
+        }
+        if is_in_state {
+            let (version, first, last) = (version.number(), MOMENT + 1, MOMENT);
+            let users_delta =
+                Some(crate::UsersDelta { version, has_copy: false, first, last, time: Time(2) });
+            let state =
+                crate::State { format: crate::FORMAT, revision: MOMENT, users_delta, ..Default::default() };
+            crate::full::write_document(&scene.target, &Name::State(LINEAGE), &state).unwrap();
+        } else {
+            delta.users_earlier(version);
+        }
+        scene.notes(&delta);
+        assert_eq!(scene.restored("a"), EXACT);
+        assert_eq!(scene.said.take().contains("the backup lacks this change"), is_lost, "{is_in_state}");
+    }
+}
+
+#[test]
 fn a_session_that_took_a_lock_later_is_ended() {
     let mut scene = Scene::new();
     scene.put("lock/2", 2);

@@ -12,7 +12,7 @@ use crate::{
         catalogue::Choice,
         delta::users_copy,
         names::Name,
-        users::{Changes, Holder, UsersFrom},
+        users::{Changes, Holder, UsersFrom, UsersVersion},
     },
     error::{Error, Result},
     full,
@@ -60,8 +60,12 @@ pub(super) fn choose<'a>(
     let state = history.and_then(|history| history.state);
     let passed =
         state.filter(|state| state.revision <= choice.revision && time.is_none_or(|time| state.time <= time));
-    let is_outdated =
-        |holder: Holder<'_>| passed.and_then(|state| state.users) > Some(holder.version().number());
+    let last_change = passed.and_then(|state| state.users_delta);
+    metadata.users.references.named.extend(last_change.map(|delta| UsersVersion::from_number(delta.version)));
+    let is_outdated = |holder: Holder<'_>| {
+        passed.and_then(|state| state.users) > Some(holder.version().number())
+            || metadata.users.references.lack_change_after(holder.version())
+    };
     let base = Holder::Full(&choice.full);
     let holder = match choose(&metadata.users) {
         UsersFrom::Lost { holder, since } => return Ok(lost(holder, since, report)),

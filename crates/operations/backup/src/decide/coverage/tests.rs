@@ -229,6 +229,36 @@ fn a_lost_delta_with_only_users_is_a_loss() {
 }
 
 #[test]
+fn the_loss_of_an_earlier_change_of_users_is_damage() {
+    let version = UsersVersion { revision: 2, is_enabled: true };
+    let is_intact = |catalogue: &Catalogue, is_recorded: bool| {
+        let mut contents: BTreeMap<DeltaName, Contents> =
+            catalogue.lineages[0].deltas.iter().map(|delta| (*delta, Contents::default())).collect();
+        contents
+            .first_entry()
+            .unwrap()
+            .get_mut()
+            .users_references
+            .recorded
+            .extend(is_recorded.then_some(version));
+        contents.last_entry().unwrap().get_mut().users_references.named.insert(version);
+        let contents = &contents;
+        let given =
+            CoverageInputs { contents, unread: 0, expected: None, now: NOW, lag_max: 1, full_age_max: 1 };
+        Coverage::of(catalogue, &given).is_intact()
+    };
+    let mut backup = running(&[(1, 10, 1)], &[(1, 11, 15), (1, 16, 20)], 20);
+    assert!(is_intact(&backup, true) && !is_intact(&backup, false));
+
+    let mut thinned = backup.clone();
+    let first = thinned.lineages[0].deltas.remove(0);
+    thinned.lineages[0].thinned.push(DeltaName { is_thinned: true, ..first });
+    assert!(is_intact(&thinned, false), "the hourly state has the change");
+    backup.lineages[0].fulls[0].seal.auth_revision = 3;
+    assert!(is_intact(&backup, false), "the full backup has it");
+}
+
+#[test]
 fn verdicts_have_one_name_and_unknown_ones_are_not_good() {
     for verdict in Verdict::ALL {
         assert_eq!(serde_json::json!(verdict), verdict.name());

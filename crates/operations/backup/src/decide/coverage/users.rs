@@ -1,12 +1,13 @@
-//! Whether a backup has the last change of users, roles and permissions.
+//! Whether a backup has the changes of users, roles and permissions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::{
     catalogue::{Full, History, UsersDelta},
     delta::check::Contents,
     names::DeltaName,
     time::Time,
+    users::UsersVersion,
 };
 
 /// What a backup without that change lacks.
@@ -47,4 +48,22 @@ pub(super) fn is_lost(
     };
     holders(history, stored).is_some()
         && history.deltas.iter().filter_map(newest).all(|version| version.number() < stored.version)
+}
+
+/// The first delta that names an earlier change which is gone. `None` also if a delta was not read.
+pub(super) fn after_loss(history: &History, contents: &BTreeMap<DeltaName, Contents>) -> Option<DeltaName> {
+    let read = history.deltas.iter().map(|delta| Some((*delta, &contents.get(delta)?.users_references)));
+    let read: Vec<_> = read.collect::<Option<_>>()?;
+    let recorded: BTreeSet<UsersVersion> =
+        read.iter().flat_map(|(_, found)| &found.recorded).copied().collect();
+    let mut named = BTreeSet::new();
+    read.into_iter().find_map(|(delta, found)| {
+        let mut unknown = found.named.difference(&recorded).filter(|version| named.insert(**version));
+        let base = history.fulls.iter().rfind(|full| full.revision() <= delta.last)?;
+        // Otherwise retention has removed the change, or it is in a gap that is reported anyway.
+        let is_lost = unknown.any(|version| *version > base.users())
+            && history.thinned.iter().all(|state| state.last < base.revision())
+            && history.reach(base.revision()) >= delta.last;
+        is_lost.then_some(delta)
+    })
 }

@@ -8,7 +8,7 @@ use crate::decide::{
     names::{DeltaName, Name},
     stamp::Stamp,
     time::Time,
-    users::UsersVersion,
+    users::{References, UsersVersion},
 };
 
 /// The metadata in a delta, which is everything except its changes. No private key is needed to read it.
@@ -22,6 +22,7 @@ pub(crate) struct Contents {
     pub(crate) users: Option<(Time, UsersVersion)>,
     /// The newest version of users that the delta has a copy of.
     pub(crate) users_copied: Option<UsersVersion>,
+    pub(crate) users_references: References,
     /// Sorted by revision.
     pub(crate) links: Arc<[Link]>,
 }
@@ -34,6 +35,7 @@ pub(crate) fn contents(name: DeltaName, records: &[Record<'_>]) -> Result<Conten
     let mut found = Contents::default();
     let mut links = Vec::new();
     for record in records {
+        found.users_references.add(record);
         match *record {
             Record::Stamp(stamp) => {
                 stamp.check_name(&Name::Delta(name))?;

@@ -37,6 +37,7 @@ pub(crate) fn write(delta: &[u8], form: Form, body: &[u8], mask: Option<&Mask>) 
         match record {
             Record::Moments(moments) => file.moments(moments),
             Record::UsersChange { unchanged, version } => file.users_change(unchanged, version),
+            Record::UsersEarlier(version) => file.users_earlier(version),
             // Without its pieces, which hold the hashes of passwords.
             Record::UsersCopy { version, bytes } => file.users_copy_head(version, bytes),
             Record::Link(link) => file.link(link),

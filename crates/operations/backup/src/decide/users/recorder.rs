@@ -80,8 +80,11 @@ impl Recorder {
         self.stored
     }
 
-    /// Must be called when the open delta is closed.
-    pub(crate) fn closed(&mut self, DeltaName { first, last, time, .. }: DeltaName) {
+    /// Must be called when the open delta gets its name.
+    pub(crate) fn close(&mut self, DeltaName { first, last, time, .. }: DeltaName, delta: &mut Builder) {
+        if let Some(earlier) = self.stored {
+            delta.users_earlier(UsersVersion::from_number(earlier.version));
+        }
         self.queued = self.open.take().map(|(version, has_copy)| UsersDelta {
             version: version.number(),
             has_copy,
@@ -163,5 +166,23 @@ mod tests {
             recorder.copied.take()
         };
         assert_eq!([6, 7, 8].map(copied), [None, Some(second), None]);
+    }
+
+    #[test]
+    fn each_delta_names_the_last_change_that_was_stored_before_it() {
+        let lineage = crate::Lineage { number: 1, cluster: types::ClusterId(1) };
+        let name = DeltaName { lineage, first: 6, last: 5, time: Time(1), is_thinned: false };
+        let mut recorder = Recorder::new(None, None);
+        let named = [2, 4, 4, 6, 6].map(|version| {
+            let mut delta = Builder::default();
+            recorder.hear(UsersVersion::from_number(version), 5, Time(1), &mut delta);
+            recorder.close(name, &mut delta);
+            recorder.stored();
+            crate::read_delta(&delta.finish()).unwrap().iter().find_map(|record| match record {
+                crate::Record::UsersEarlier(version) => Some(version.number()),
+                _ => None,
+            })
+        });
+        assert_eq!(named, [None, None, Some(4), Some(4), Some(6)]);
     }
 }

@@ -68,7 +68,7 @@ impl Writer {
         if let Some(chain) = &mut self.chain {
             chain.close(&mut self.open);
         }
-        let delta = std::mem::replace(&mut self.open, std::mem::take(&mut self.spare));
+        let mut delta = std::mem::replace(&mut self.open, std::mem::take(&mut self.spare));
         let (first, last) = delta.span.unwrap_or((come + 1, come));
         let mut time = delta.time.unwrap_or(self.heard);
         // The first delta repeats the last time of the writer before. After a rollback, it would get the name of the
@@ -76,9 +76,9 @@ impl Writer {
         if let Some(lease) = self.lease.filter(|_| first == self.begins) {
             time = Time(time.0.saturating_sub(u64::from(crc32c::crc32c(&lease.to_le_bytes())) % SECOND));
         }
-        self.fulls.grow(delta.len());
         let name = DeltaName { lineage: self.lineage, first, last, time, is_thinned: false };
-        self.users.closed(name);
+        self.users.close(name, &mut delta);
+        self.fulls.grow(delta.len());
         self.queue.push(Content::Delta { name, delta: Arc::new(delta), safe });
     }
 
