@@ -9,7 +9,7 @@ use types::bucket;
 pub use crate::intact::Row;
 use crate::{
     dbfile::{self, For},
-    digest::SnapshotFile,
+    digest::{DIGEST_LEN, SnapshotFile},
     failure::Failure,
     intact::bad_pages,
     kind,
@@ -27,7 +27,7 @@ pub type Visit<'a> = &'a mut dyn FnMut(&Row<'_>);
 pub enum Digest {
     /// The file must have the right one.
     Required,
-    /// It is compared if the file has one.
+    /// It is compared if the file has one. Otherwise the file must consist of whole pages.
     IfPresent,
     /// Nothing is hashed.
     Ignored,
@@ -127,11 +127,17 @@ pub fn findings(
         (metas, Ok(layout)) if metas.is_empty() => Ok(layout),
         (metas, swept) => Err(bad_pages(&[metas, swept.err().unwrap_or_default()].concat())),
     };
-    Ok(Findings {
-        digest: hash.map(|hash| stored.compare(&file.path, hash)).transpose(),
-        pages,
-        rows: bad_row.map_or(Ok(()), |(_, what)| Err(what)),
-    })
+    // A digest is recognized by the file's length, so one byte more or less would switch its check off.
+    let odd_bytes = stored.db_len % u64::from(snapshot.page_size());
+    let digest = match hash {
+        Some(hash) => stored.compare(&file.path, hash).map(Some),
+        None if digest != Digest::Ignored && odd_bytes > 0 && pages.is_ok() => Err(broken(&format!(
+            "the file was cut or extended: it has {odd_bytes} bytes after its last page, where a SHA-256 has {DIGEST_LEN}; \
+             copy it again"
+        ))),
+        None => Ok(None),
+    };
+    Ok(Findings { digest, pages, rows: bad_row.map_or(Ok(()), |(_, what)| Err(what)) })
 }
 
 impl Findings {
@@ -155,6 +161,21 @@ mod tests {
     use types::{Revision, Write};
 
     use super::*;
+
+    #[test]
+    fn another_length_does_not_switch_the_digest_off() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = LocalFile::clear(dir.path().join("db"));
+        dbfile::open(&file, For::Writing, None).unwrap().commit().unwrap();
+        let db = std::fs::read(&file.path).unwrap();
+        let whole = [&db[..], crypto::digest::digest(&SHA256, &db).as_ref(), &[0; 512]].concat();
+        for (more, is_intact) in [(0, true), (32, true), (31, false), (33, false), (512, false), (544, false)]
+        {
+            std::fs::write(&file.path, &whole[..db.len() + more]).unwrap();
+            assert_eq!(check(&file, Digest::IfPresent, None, &mut |_| {}).is_ok(), is_intact, "{more}");
+            check(&file, Digest::Ignored, None, &mut |_| {}).unwrap();
+        }
+    }
 
     #[test]
     fn a_bad_row_is_found_wherever_its_leaf_ends() {
