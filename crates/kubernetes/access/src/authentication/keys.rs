@@ -13,7 +13,8 @@ use super::signed_token::SignedToken;
 use crate::files::{self, FileError};
 
 const NOT_PEM: &str = "this is not PEM: expected base64 between BEGIN and END lines";
-const KNOWN: &str = "only RSA keys and keys on the curves P-256 and P-384 can sign tokens";
+const KNOWN: &str =
+    "only RSA keys of 2048 bits or more, and keys on the curves P-256 and P-384, can sign tokens";
 
 /// A private key.
 pub(super) struct Signer {

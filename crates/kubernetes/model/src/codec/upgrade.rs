@@ -107,6 +107,15 @@ mod tests {
     }
 
     #[test]
+    fn a_service_gets_the_family_that_its_address_means() {
+        for (address, family) in [("10.0.0.077", "IPv4"), ("::ffff:10.0.0.5", "IPv4"), ("fd00::5", "IPv6")] {
+            let service = json!({"spec": {"type": "ClusterIP", "clusterIP": address}});
+            let read = read_stored(&stored("v1", "Service", &service)).unwrap();
+            assert_eq!(read["spec"]["ipFamilies"], json!([family]), "{address}");
+        }
+    }
+
+    #[test]
     fn a_rewritten_value_keeps_its_version_and_its_meaning() {
         let budget = |name: &str| {
             let object = json!({"metadata": {"name": name}, "spec": {"selector": {}}});

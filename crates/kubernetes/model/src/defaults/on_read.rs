@@ -6,7 +6,7 @@ use std::sync::{LazyLock, OnceLock};
 use kube_json::{Value, json};
 
 use crate::{
-    gated,
+    gated, net,
     object::{at, list, number, remove, set, text},
     protobuf::{self, Fields, Mask, Wire},
     release,
@@ -174,7 +174,8 @@ fn set_families(service: &mut Value) {
         FAMILIES.get().map(|all| all[..count].to_vec()).unwrap_or_default()
     } else {
         let addresses = list(service, "spec.clusterIPs").iter().filter_map(Value::as_str);
-        addresses.map(|address| if address.contains(':') { "IPv6" } else { "IPv4" }).collect()
+        let is_ipv6 = |address| net::parse_ip(address).is_some_and(|address| address.is_ipv6());
+        addresses.map(|address| if is_ipv6(address) { "IPv6" } else { "IPv4" }).collect()
     };
     if !families.is_empty() {
         set(

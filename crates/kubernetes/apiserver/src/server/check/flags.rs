@@ -1,5 +1,7 @@
 //! Checks flags, feature gates and `--runtime-config`.
 
+use golang::{duration, parse_bool};
+
 use super::report::Report;
 use crate::settings::{Program, Settings, treatment, why_ignored};
 
@@ -26,9 +28,7 @@ const HARMLESS: [&str; 3] = ["kubelet-timeout", "logging-format", "vmodule"];
 const REMOVE: &str = "if the cluster can do without it, remove it from the flags";
 
 pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &mut Report) {
-    for (flag, _) in
-        unused.iter().filter(|(flag, value)| !value.is_empty() && !FULFILLED.contains(&(flag, value)))
-    {
+    for (flag, _) in unused.iter().filter(|(flag, value)| !value.is_empty() && !is_fulfilled(flag, value)) {
         let why = why_ignored(flag).unwrap_or_default();
         match treatment(flag) {
             Some("ignored") => report.note(format!("--{flag} is not needed: {why}")),
@@ -65,5 +65,31 @@ pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &m
     }
     if settings.program == Program::Mainstay {
         report.note("in a cluster, start the server under the name kube-apiserver: it then has that program's defaults, and leaves the controllers to the controller manager");
+    }
+}
+
+/// Compares values as Go reads them: Ansible writes `True`, and a duration of zero needs no unit.
+fn is_fulfilled(flag: &str, value: &str) -> bool {
+    let is_same = |usual: &str| {
+        usual == value
+            || parse_bool(usual).is_some_and(|usual| parse_bool(value) == Some(usual))
+            || duration::parse(usual).is_ok_and(|usual| duration::parse(value) == Ok(usual))
+    };
+    FULFILLED.iter().any(|(name, usual)| *name == flag && is_same(usual))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_spelling_of_the_usual_value_is_fulfilled() {
+        let lookup = |value| is_fulfilled("service-account-lookup", value);
+        assert_eq!(
+            ["true", "True", "1", "False", "0", "yes"].map(lookup),
+            [true, true, true, false, false, false]
+        );
+        let grace = |value| is_fulfilled("shutdown-watch-termination-grace-period", value);
+        assert_eq!(["0", "0m", "1s"].map(grace), [true, true, false]);
     }
 }

@@ -105,14 +105,15 @@ fn validate(new: Definition<'_>, old: Option<Definition<'_>>, e: &mut Errors) {
         };
     }
     e.check(spec.scope()).required().one_of(&["Cluster", "Namespaced"]);
-    versions::validate_each(spec, e);
+    let stored = old.map(Definition::spec);
+    versions::validate_each(spec, stored, e);
     let names = spec.names();
     for name in [names.plural(), names.singular(), names.kind(), names.list_kind()] {
         e.check(name).required();
     }
     validate_names(names, e);
-    versions::validate_shared(spec, e);
-    conversion::validate(spec, old.map(Definition::spec), e);
+    versions::validate_shared(spec, stored, e);
+    conversion::validate(spec, stored, e);
     stored_versions(new, e);
     if old.is_none_or(|old| !approval(old).same(approval(new))) {
         validate_approval(new, e);

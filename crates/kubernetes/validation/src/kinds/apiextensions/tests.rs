@@ -66,6 +66,27 @@ fn faults_of_schemas_name_their_word() {
 }
 
 #[test]
+fn pruning_begins_only_with_a_structural_schema() {
+    let bare = |name: &str| json!({"name": name, "served": true, "storage": name == "v1"});
+    let loose = version("v1", true, json!({"a": {}}));
+    let errors = |old: &[Value], new: &[Value], prunes: bool| {
+        let (mut old, mut new) = (create(VERSION, PLURAL, definition(old)).object, definition(new));
+        old["spec"]["preserveUnknownFields"] = true.into();
+        new["spec"]["preserveUnknownFields"] = (!prunes).into();
+        update(VERSION, PLURAL, new, old).errors
+    };
+    let no_schema =
+        "spec.versions[0].schema.openAPIV3Schema: Required value: because otherwise all fields are pruned";
+    assert_eq!(errors(&[bare("v1")], &[bare("v1")], true), [no_schema]);
+    assert_eq!(errors(&[bare("v1")], &[bare("v1"), bare("v2")], false), [""; 0]);
+    assert_eq!(errors(&[bare("v1")], &[version("v1", true, json!({}))], true), [""; 0]);
+    for versions in [vec![loose.clone()], vec![loose, version("v2", false, json!({}))]] {
+        assert_eq!(errors(&versions, &versions, false), [""; 0]);
+        assert!(errors(&versions, &versions, true)[0].contains("properties[a].type: Required value"));
+    }
+}
+
+#[test]
 fn only_new_rules_must_be_cheap() {
     let slow = json!([{"rule": "self.all(x, self.all(y, x == y))"}]);
     let costly =

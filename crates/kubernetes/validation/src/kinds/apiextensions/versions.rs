@@ -51,11 +51,19 @@ pub(super) fn label(name: Text<'_>, e: &mut Errors) {
 }
 
 /// Validates the versions, without the parts that all have in common.
-pub(super) fn validate_each(spec: Spec<'_>, e: &mut Errors) {
+pub(super) fn validate_each(spec: Spec<'_>, old: Option<Spec<'_>>, e: &mut Errors) {
     let versions = spec.versions();
     let shared = Shared::of(spec);
+    // Only a definition that was created as `v1beta1` can lack a schema.
+    let had_schemas =
+        old.is_none_or(|old| old.versions().iter().all(|old| old.schema().open_api_v3_schema().is_set()));
     for version in versions {
-        e.check(version.schema().open_api_v3_schema()).required();
+        let schema = version.schema().open_api_v3_schema();
+        if had_schemas {
+            e.check(schema).required();
+        } else if version.served().get() && !schema.is_set() && !spec.preserve_unknown_fields().get() {
+            e.firm(|e| e.required(schema, "because otherwise all fields are pruned"));
+        }
     }
     if spec.preserve_unknown_fields().get() {
         let has_defaults =
@@ -68,7 +76,7 @@ pub(super) fn validate_each(spec: Spec<'_>, e: &mut Errors) {
         deprecation(version, e);
         let schema = version.schema().open_api_v3_schema();
         if !shared.schema {
-            structure::validate(schema, version.subresources().status().is_set(), e);
+            validate_schema(schema, version.subresources().status().is_set(), spec, old, e);
         }
         if !shared.subresources {
             scale(version.subresources().scale(), e);
@@ -92,18 +100,15 @@ pub(super) fn validate_each(spec: Spec<'_>, e: &mut Errors) {
 }
 
 /// Validates the parts that all versions have in common.
-pub(super) fn validate_shared(spec: Spec<'_>, e: &mut Errors) {
+pub(super) fn validate_shared(spec: Spec<'_>, old: Option<Spec<'_>>, e: &mut Errors) {
     let path = spec.field_path();
     let shared = Shared::of(spec);
     let first = spec.versions().first().at(&path);
     let schema_path = path.child("validation");
     let schema = first.schema().at(&schema_path).open_api_v3_schema();
     if shared.schema {
-        structure::validate(
-            schema,
-            spec.versions().iter().any(|version| version.subresources().status().is_set()),
-            e,
-        );
+        let has_status = spec.versions().iter().any(|version| version.subresources().status().is_set());
+        validate_schema(schema, has_status, spec, old, e);
     }
     if shared.subresources {
         scale(first.subresources().scale(), e);
@@ -114,6 +119,22 @@ pub(super) fn validate_shared(spec: Spec<'_>, e: &mut Errors) {
     if shared.selectable {
         let why = "may only be set when validations.schema is included";
         selectable(first.selectable_fields(), schema.given().filter(|_| shared.schema).ok_or(why), e);
+    }
+}
+
+/// The faults of a stored schema did no harm while nothing was pruned. Once objects are pruned by it, they lose fields.
+fn validate_schema(
+    schema: Schema<'_>,
+    has_status: bool,
+    spec: Spec<'_>,
+    old: Option<Spec<'_>>,
+    e: &mut Errors,
+) {
+    let prunes = |spec: Spec<'_>| !spec.preserve_unknown_fields().get();
+    if prunes(spec) && !old.is_none_or(prunes) {
+        e.firm(|e| structure::validate(schema, has_status, e));
+    } else {
+        structure::validate(schema, has_status, e);
     }
 }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kube_json::Value;
 use kube_model::{
     catalog::Catalog,
+    net,
     object::{self, list, number, text, texts},
 };
 use proto::mvccpb::KeyValue;
@@ -113,11 +114,12 @@ impl Object {
         Some(format!("{DEFINITIONS}/{plural}.{group}"))
     }
 
-    /// The cluster IPs of a Service.
+    /// The cluster IPs of a Service, in their canonical form: old releases stored others, such as `10.0.0.077`.
     pub(super) fn addresses(&self) -> BTreeSet<String> {
         let all =
             texts(&self.tree, "spec.clusterIPs").into_iter().chain([self.text("spec.clusterIP").to_owned()]);
-        all.filter(|address| self.path() == SERVICES && !["", "None"].contains(&address.as_str())).collect()
+        let parsed = all.filter(|_| self.path() == SERVICES).filter_map(|address| net::parse_ip(&address));
+        parsed.map(|address| address.to_string()).collect()
     }
 
     /// The node ports of a Service.

@@ -156,6 +156,12 @@ fn what_cannot_return_is_found() {
     for (earlier, live, expected) in [
         (vec![web()], vec![service("services/specs/b/x", "10.0.0.6", 30_002)], "Pending"),
         (vec![web()], vec![service("services/specs/b/x", "10.0.0.5", 30_002)], "address_taken"),
+        (vec![web()], vec![service("services/specs/b/x", "10.0.0.005", 30_002)], "address_taken"),
+        (
+            vec![service("services/specs/a/web", "::ffff:10.0.0.5", 30_001)],
+            vec![record("b")],
+            "address_taken",
+        ),
         (vec![web()], vec![service("services/specs/b/x", "10.0.0.6", 30_001)], "port_taken"),
         (vec![web()], vec![record("a")], "Pending"),
         (vec![web()], vec![record("b")], "address_taken"),
