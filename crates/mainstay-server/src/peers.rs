@@ -266,7 +266,7 @@ pub(crate) fn look_around(config: &node::Config, way: &peer::DialOptions) -> Res
         Err(error) if error.needs_replacement() => 0,
         Err(BootError::OtherCluster { .. }) => 1,
         Ok(()) if !running.started.is_empty() => 2,
-        Ok(()) if running.origin == Some(Origin::Restored) => 3,
+        Ok(()) if matches!(running.origin, Some(Origin::Restored(_))) => 3,
         Ok(()) => 4,
         // A member that is still catching up reports an incomplete member list.
         Err(_) => 5,

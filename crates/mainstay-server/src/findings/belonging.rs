@@ -55,14 +55,15 @@ fn of_rejection(own: MemberId, by: MemberId, rejection: &Rejection) -> Finding {
             // Only a person can choose which data to give up.
             Vec::new(),
         ),
-        Rejection::OtherOrigin { own } => (
+        Rejection::OtherOrigin { own, theirs } => (
             Kind::OtherFounding,
-            match own {
-                Origin::Empty => format!("member {by} was restored from a snapshot, and this one was not"),
-                Origin::Restored => format!("this member was restored from a snapshot, and member {by} was not"),
+            match (own, theirs) {
+                (Origin::Empty, _) => format!("member {by} was restored from a snapshot, and this one was not"),
+                (_, Origin::Empty) => format!("this member was restored from a snapshot, and member {by} was not"),
+                _ => format!("this member and member {by} were restored from different snapshots"),
             },
             "restored keys are in no log entry, so the two would serve different data. They exchange none",
-            "to keep the restored data, stop all members that were not restored, move their directories away, and start them again while a restored member runs. To keep the other data, stop the restored member, move its directory away, and start it with --replace-lost-member".to_owned(),
+            "to keep the data of a snapshot, stop all members that were not restored from it, move their directories away, and restore them from it too. To keep the data of members that serve, stop the others, move their directories away, and start them with --replace-lost-member".to_owned(),
             Vec::new(),
         ),
         Rejection::Unconfirmed(reason) => (

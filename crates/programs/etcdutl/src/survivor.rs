@@ -34,7 +34,8 @@ pub struct Survivor {
     pub id: String,
     /// The cluster's id in hexadecimal.
     pub cluster: String,
-    /// The identity of the cluster's founding, if the member knows it. Logs of different foundings cannot be compared.
+    /// The identity of the cluster's founding, if the member knows it, or its origin if the member has never served. Logs of
+    /// different foundings cannot be compared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub founding: Option<String>,
     /// All members of the cluster. Includes this survivor even if it was removed or has not finished joining.
@@ -91,6 +92,12 @@ pub struct Peer {
 }
 
 impl Survivor {
+    /// Whether the two are known to belong to different foundings.
+    pub fn is_of_other_founding(&self, other: &Survivor) -> bool {
+        let claim = |one: &Survivor| node::FoundingClaim::parse(one.founding.as_ref()?);
+        claim(self).zip(claim(other)).is_some_and(|(own, theirs)| own.contradicts(theirs))
+    }
+
     /// Reads a data directory. Writes nothing.
     ///
     /// # Errors

@@ -5,10 +5,11 @@
 
 use std::{
     fmt, io,
-    num::NonZeroU64,
+    num::{NonZeroU32, NonZeroU64},
     path::{Path, PathBuf},
 };
 
+use state::State;
 use telemetry::log;
 use vfs::{Disk, OpenMode};
 use wal::Metadata;
@@ -19,6 +20,8 @@ use crate::fingerprint::fingerprint;
 pub(crate) const FILE_NAME: &str = "founding";
 /// Far more than a valid file has.
 const FILE_BYTES_MAX: u64 = 256;
+/// The bits of an identity that hold its origin.
+const ORIGIN_BITS: u64 = (1 << 24) - 1;
 
 /// See the module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,10 +31,34 @@ pub struct FoundingId(pub NonZeroU64);
 /// start, so raft cannot tell the two apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// No keys and no users.
+    /// No keys, leases or users.
     Empty,
-    /// The keys or users of a snapshot or a backup.
-    Restored,
+    /// Those of a snapshot or a backup, with a fingerprint of the restored state.
+    Restored(NonZeroU32),
+}
+
+impl Origin {
+    /// The origin of a cluster that begins with this state.
+    fn of(state: &State) -> Origin {
+        let revisions = [state.store().revision().cast_unsigned(), state.auth().revision()];
+        let counts = [state.store().key_count(), state.leases().len() as u64];
+        if revisions.iter().all(|revision| *revision <= 1) && state.leases().is_empty() {
+            return Origin::Empty;
+        }
+        let numbers = [revisions, counts].map(|pair| pair.map(u64::to_le_bytes));
+        Origin::in_bits(fingerprint(numbers.as_flattened().as_flattened()) % ORIGIN_BITS + 1)
+    }
+
+    fn in_bits(bits: u64) -> Origin {
+        NonZeroU32::new((bits & ORIGIN_BITS) as u32).map_or(Origin::Empty, Origin::Restored)
+    }
+
+    fn bits(self) -> u64 {
+        match self {
+            Origin::Empty => 0,
+            Origin::Restored(mark) => mark.get().into(),
+        }
+    }
 }
 
 /// What a member says about its founding. etcd and earlier releases say nothing.
@@ -47,10 +74,11 @@ pub enum FoundingClaim {
 }
 
 impl FoundingId {
-    /// The identity that follows from these random bytes. Its lowest bit is the origin.
+    /// The identity that follows from these random bytes. Its lowest bits are the origin.
     pub(crate) fn of(random: &[u8], origin: Origin) -> FoundingId {
-        let bits = fingerprint(random).max(2) & !1 | u64::from(origin == Origin::Restored);
-        FoundingId(NonZeroU64::new(bits).expect("it is at least 2"))
+        // The hash's high bits hardly depend on its last bytes, so the low ones are kept.
+        let bits = (fingerprint(random) << ORIGIN_BITS.count_ones()).max(ORIGIN_BITS + 1) | origin.bits();
+        FoundingId(NonZeroU64::new(bits).expect("a higher bit is set"))
     }
 
     /// The content of the file. The check covers the member, so the file means nothing in another directory.
@@ -88,15 +116,29 @@ pub(crate) fn path(side_dir: &Path) -> PathBuf {
 }
 
 impl FoundingClaim {
+    /// The claim of a member in whose state and log no member has published itself.
+    pub fn before_first_publication(state: &State, has_log: bool) -> FoundingClaim {
+        match Origin::of(state) {
+            Origin::Empty => FoundingClaim::Pending(has_log.then_some(Origin::Empty)),
+            // The first leader has term 2. From then on, the data may be from entries, and a wrong origin would split the
+            // cluster.
+            restored if state.term() <= 1 => FoundingClaim::Pending(Some(restored)),
+            Origin::Restored(_) => FoundingClaim::Missing,
+        }
+    }
+
     /// Reads what `Display` has written.
     pub fn parse(text: &str) -> Option<FoundingClaim> {
         match text {
             "pending" => Some(FoundingClaim::Pending(None)),
             "empty" => Some(FoundingClaim::Pending(Some(Origin::Empty))),
-            "restored" => Some(FoundingClaim::Pending(Some(Origin::Restored))),
             "missing" => Some(FoundingClaim::Missing),
             _ => {
-                Some(FoundingClaim::Known(FoundingId(NonZeroU64::new(u64::from_str_radix(text, 16).ok()?)?)))
+                let number = |digits| NonZeroU64::new(u64::from_str_radix(digits, 16).ok()?);
+                Some(match text.strip_prefix("restored-") {
+                    Some(mark) => FoundingClaim::Pending(Some(Origin::in_bits(number(mark)?.get()))),
+                    None => FoundingClaim::Known(FoundingId(number(text)?)),
+                })
             }
         }
     }
@@ -114,9 +156,14 @@ impl FoundingClaim {
         match self {
             FoundingClaim::Pending(origin) => origin,
             FoundingClaim::Missing => None,
-            FoundingClaim::Known(id) if id.0.get() & 1 == 1 => Some(Origin::Restored),
-            FoundingClaim::Known(_) => Some(Origin::Empty),
+            FoundingClaim::Known(id) => Some(Origin::in_bits(id.0.get())),
         }
+    }
+
+    /// Whether two members with these claims are known to hold different data.
+    pub fn contradicts(self, other: FoundingClaim) -> bool {
+        self.id().zip(other.id()).is_some_and(|(own, theirs)| own != theirs)
+            || self.origin().zip(other.origin()).is_some_and(|(own, theirs)| own != theirs)
     }
 }
 
@@ -131,7 +178,7 @@ impl fmt::Display for FoundingClaim {
         match self {
             FoundingClaim::Pending(None) => f.write_str("pending"),
             FoundingClaim::Pending(Some(Origin::Empty)) => f.write_str("empty"),
-            FoundingClaim::Pending(Some(Origin::Restored)) => f.write_str("restored"),
+            FoundingClaim::Pending(Some(Origin::Restored(mark))) => write!(f, "restored-{mark:06x}"),
             FoundingClaim::Missing => f.write_str("missing"),
             FoundingClaim::Known(id) => id.fmt(f),
         }
@@ -143,6 +190,25 @@ mod tests {
     use types::{ClusterId, MemberId};
 
     use super::*;
+
+    #[test]
+    fn a_restored_member_fits_only_a_founding_that_began_with_its_state() {
+        let [first, second] = [7, ORIGIN_BITS].map(Origin::in_bits);
+        let pending = |origin| FoundingClaim::Pending(Some(origin));
+        let known = FoundingClaim::Known(FoundingId::of(b"entry", first));
+        for (claim, contradicts) in [
+            (pending(first), false),
+            (pending(second), true),
+            (pending(Origin::Empty), true),
+            (FoundingClaim::Pending(None), false),
+            (FoundingClaim::Missing, false),
+            (known, false),
+            (FoundingClaim::Known(FoundingId::of(b"entrz", first)), true),
+        ] {
+            assert_eq!(FoundingClaim::parse(&claim.to_string()), Some(claim));
+            assert_eq!([known.contradicts(claim), claim.contradicts(known)], [contradicts; 2], "{claim}");
+        }
+    }
 
     #[test]
     fn a_changed_file_never_gives_another_identity() {

@@ -45,12 +45,12 @@ impl OwnFounding {
 
     /// Why this member must exchange nothing with one that makes this claim.
     pub(crate) fn conflict(&self, other: Option<FoundingClaim>) -> Option<Rejection> {
-        let (own, theirs) = (self.claim(), other?);
-        if let Some((own, theirs)) = own.id().zip(theirs.id()) {
-            return (own != theirs).then_some(Rejection::OtherFounding { own, theirs });
-        }
-        let own = own.origin()?;
-        (own != theirs.origin()?).then_some(Rejection::OtherOrigin { own })
+        let own = self.claim();
+        let theirs = other.filter(|theirs| own.contradicts(*theirs))?;
+        Some(match own.id().zip(theirs.id()) {
+            Some((own, theirs)) => Rejection::OtherFounding { own, theirs },
+            None => Rejection::OtherOrigin { own: own.origin()?, theirs: theirs.origin()? },
+        })
     }
 
     pub(crate) fn differs_from(&self, other: Option<FoundingClaim>) -> bool {

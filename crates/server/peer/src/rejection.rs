@@ -15,11 +15,13 @@ pub enum Rejection {
         /// That of the other.
         theirs: FoundingId,
     },
-    /// One of the two was restored, and the other was not.
-    #[error("only one of the two members began with restored data, so they exchange none")]
+    /// Only one of the two was restored, or they were restored from different snapshots.
+    #[error("the two members were not restored from the same snapshot, so they exchange no data")]
     OtherOrigin {
         /// That of this member.
         own: Origin,
+        /// That of the other.
+        theirs: Origin,
     },
     /// The guard of its peer port does not take this one for a member. Holds the reason that it gives.
     #[error("it cannot confirm that this is a member: {0}")]

@@ -30,6 +30,7 @@ func TestEmptyMembers(t *testing.T) {
 		"one that is not restored": notRestored,
 		"not restored, and first":  notRestoredAndFirst,
 		"only one is restored":     onlyOneRestored,
+		"restored a second time":   restoredTwice,
 	} {
 		runs.Go(func() { t.Run(name, test) })
 	}
@@ -60,11 +61,15 @@ func partlyRestored(t *testing.T, restored ...int) *world {
 	mainstay(w, "get", "restored", "--endpoints", w.address(1, 2379))
 	mainstay(w, "etcdctl", "--endpoints", w.address(1, 2379), "snapshot", "save", file)
 	w.wipe(w.members...)
-	for _, n := range restored {
+	w.restoreWithOldIDs(file, restored...)
+	return w
+}
+
+func (w *world) restoreWithOldIDs(file string, members ...int) {
+	for _, n := range members {
 		mainstay(w, "etcdutl", "snapshot", "restore", file, "--data-dir", w.data(n), fmt.Sprintf("--name=m%d", n),
 			"--initial-cluster", w.list(w.listed), "--initial-advertise-peer-urls", w.peerURL(n))
 	}
-	return w
 }
 
 // servesRestoredKey waits for the first answer of each member, which must have the key.
@@ -121,6 +126,29 @@ func onlyOneRestored(t *testing.T) {
 	w.start(2)
 	w.start(3)
 	w.servesRestoredKey(w.members...)
+}
+
+// restoredTwice undoes a deletion in a cluster that was itself restored, and forgets m3. The log of m3 must not
+// continue the new snapshot.
+func restoredTwice(t *testing.T) {
+	w := partlyRestored(t, 1, 2, 3)
+	for _, n := range w.members {
+		w.start(n)
+	}
+	w.servesRestoredKey(w.members...)
+	file := filepath.Join(w.root, "second.db")
+	mainstay(w, "put", "later", "kept", "--endpoints", w.address(1, 2379))
+	mainstay(w, "etcdctl", "--endpoints", w.address(1, 2379), "snapshot", "save", file)
+	mainstay(w, "etcdctl", "--endpoints", w.address(3, 2379), "del", "restored")
+	w.wipe(1, 2)
+	w.restoreWithOldIDs(file, 1, 2)
+	w.start(1)
+	w.until("doctor says why m1 and m3 form no quorum", func(context.Context) bool {
+		said, _, _ := try(w, "doctor", "--endpoints", w.address(1, 2379))
+		return strings.Contains(strings.Join(strings.Fields(said), " "), "restored from different snapshots")
+	})
+	w.start(2)
+	w.servesRestoredKey(1, 2)
 }
 
 func besideRestoredEtcd(t *testing.T) {

@@ -12,7 +12,7 @@ use std::{
 use cluster::Member;
 use golang::path_error;
 use keyspace::Class;
-use node::{BootError, DbFacts};
+use node::{BootError, DbFacts, FoundingClaim, FoundingId};
 use snapshots::{Failure, Key, dbfile};
 use state::State;
 use types::raft::Entry;
@@ -111,13 +111,18 @@ impl Files {
         let name = members.iter().find(|member| member.id == id).map(|member| member.name.clone());
         let terms = terms((start.term, start.index), entries);
         let last = terms.last().copied().unwrap_or_default();
+        let has_served = state.cluster().members().any(|member| !member.client_urls.is_empty());
+        let early =
+            (!has_served).then(|| FoundingClaim::before_first_publication(&state, state.applied() > 0));
+        let founding = FoundingId::load(&self.member.side_dir(), &*self.disk, *metadata)
+            .map(FoundingClaim::Known)
+            .or(early);
         Ok(Survivor {
             data_dir: self.member.data_dir.display().to_string(),
             wal_dir: self.member.wal_dir.as_ref().map(|dir| dir.display().to_string()).unwrap_or_default(),
             name: name.unwrap_or_default(),
             cluster: metadata.cluster_id.to_string(),
-            founding: node::FoundingId::load(&self.member.side_dir(), &*self.disk, *metadata)
-                .map(|id| id.to_string()),
+            founding: founding.filter(|claim| claim.origin().is_some()).map(|claim| claim.to_string()),
             members,
             committed,
             revision: state.store().revision(),

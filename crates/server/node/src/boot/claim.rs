@@ -10,7 +10,7 @@ use wal::Metadata;
 use crate::{
     boot_error::BootError,
     config::Config,
-    founding_id::{self, FoundingClaim, FoundingId, Origin},
+    founding_id::{self, FoundingClaim, FoundingId},
 };
 
 /// `committed` are the committed entries of the log.
@@ -34,16 +34,6 @@ pub(super) fn at_start(
     let path = founding_id::path(&config.side_dir());
     match disk.remove_file(&path).and_then(|()| disk.sync_dir(&config.side_dir())) {
         Err(source) if source.kind() != ErrorKind::NotFound => Err(BootError::Directory { path, source }),
-        _ => Ok(before_first_publication(state, committed)),
+        _ => Ok(FoundingClaim::before_first_publication(state, state.applied() > 0 || !committed.is_empty())),
     }
-}
-
-fn before_first_publication(state: &State, committed: &[Entry]) -> FoundingClaim {
-    let has_data = state.store().revision() > 1 || state.auth().revision() > 1;
-    if !has_data {
-        let has_log = state.applied() > 0 || !committed.is_empty();
-        return FoundingClaim::Pending(has_log.then_some(Origin::Empty));
-    }
-    // The first leader has term 2. From then on, the data may be from entries, and a wrong origin would split the cluster.
-    if state.term() <= 1 { FoundingClaim::Pending(Some(Origin::Restored)) } else { FoundingClaim::Missing }
 }

@@ -79,7 +79,7 @@ impl Founding {
                 }
                 // A restored cluster has the same first entries. If this member wrote them, it would get no database.
                 let may_be_restored = |running: &&RunningCluster| {
-                    running.origin.map_or(works, |origin| origin == Origin::Restored)
+                    running.origin.map_or(works, |origin| origin != Origin::Empty)
                 };
                 if let Some(running) = running.filter(may_be_restored) {
                     return Ok(Founding { metadata, entries: Vec::new(), joined: running.members.clone() });

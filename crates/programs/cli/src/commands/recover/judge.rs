@@ -44,10 +44,10 @@ pub(super) fn voters(left: &[Survivor], live: &[Live]) -> (BTreeSet<String>, BTr
 
 /// The longer log of two foundings is not the better one, so only the user can choose.
 fn check_one_founding(left: &[Survivor]) -> Done<()> {
-    let foundings: BTreeSet<&String> = left.iter().filter_map(|one| one.founding.as_ref()).collect();
-    if foundings.len() < 2 {
+    if !left.iter().any(|one| left.iter().any(|other| one.is_of_other_founding(other))) {
         return Ok(());
     }
+    let foundings: BTreeSet<&String> = left.iter().filter_map(|one| one.founding.as_ref()).collect();
     let describe = |one: &Survivor| {
         format!("{} (keys: {}, revision: {})", label(&one.name, &one.id), one.keys, one.revision)
     };
@@ -141,6 +141,25 @@ mod tests {
         let mut removed = left;
         removed.iter_mut().for_each(|survivor| survivor.members[2].outside = true);
         assert!(matches!(judge(&removed, &[]).unwrap(), Verdict::Renew { .. }), "two of four");
+    }
+
+    #[test]
+    fn a_restored_member_that_never_served_belongs_only_to_a_founding_of_its_snapshot() {
+        let judged = |foundings: [&str; 3]| {
+            let of = |(number, founding): (u32, &str)| Survivor {
+                founding: Some(founding.to_owned()),
+                ..survivor(number, (5, 20))
+            };
+            judge(&(1..).zip(foundings).map(of).collect::<Vec<_>>(), &[])
+                .map_err(|failed| failed.text().to_owned())
+        };
+        let (new, restored) = ("00000000aa000000", "00000000aa00002a");
+        assert_eq!(judged(["restored-00002a", restored, restored]), Ok(Verdict::Start));
+        for others in [new, "empty", "restored-00002b"] {
+            assert!(
+                judged(["restored-00002a", others, others]).unwrap_err().contains("created more than once")
+            );
+        }
     }
 
     #[test]
