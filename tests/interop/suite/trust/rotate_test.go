@@ -67,6 +67,61 @@ func TestEvidenceSurvivesARestart(t *testing.T) {
 	s.check(unless(ask(open) != nil, "a connection has outlived its authority"))
 }
 
+// A copy of the directory from before the rotation signs its lists with the old authority.
+func TestARotationKeepsTheRevocationsOfAnOlderCopy(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	db1 := s.machines[0]
+	for _, name := range []string{"ann", "bob", "eve"} {
+		s.run("cert user " + name)
+	}
+	s.write("kept/bob.crt", s.read("certs/bob.crt"))
+	s.found()
+	s.run("cert rotate-ca trust")
+	s.equip(db1)
+	s.check(os.CopyFS(s.path("second"), os.DirFS(s.path("certs"))))
+	s.run("cert rotate-ca issue")
+	s.equip(db1)
+	ann, bob, eve := s.pair("ann"), s.pair("bob"), s.pair("eve")
+
+	s.run("cert revoke ann kept/bob.crt --certs-dir second")
+	s.refused("cert rotate-ca finish --yes", "only the old authority has revoked ann")
+	s.run("cert sync")
+	s.insist("cert rotate-ca finish --yes")
+	s.run("cert revoke eve --certs-dir second")
+	s.equip(db1)
+	s.refused("cert rotate-ca finish", "only the old authority has revoked eve")
+	s.run("cert sync")
+	s.insist("cert rotate-ca finish")
+	for _, pair := range []tls.Certificate{ann, bob, eve} {
+		s.expect(pair, false)
+	}
+	s.expect(s.pair("root"), true)
+}
+
+func TestAnInterruptedFinishLeavesNothingToTheNextRotation(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.found()
+	for range 2 {
+		old := s.pair("root")
+		for _, step := range []string{"trust", "issue"} {
+			s.insist("cert rotate-ca " + step)
+			s.equip(s.machines[0])
+		}
+		certificate, key := s.read("certs/next/previous.crt"), s.read("certs/next/previous.key")
+		s.insist("cert rotate-ca finish --yes")
+		s.equip(s.machines[0])
+		s.insist("cert rotate-ca finish")
+		s.expect(old, false)
+		s.expect(s.pair("root"), true)
+		s.write("certs/next/previous.crt", certificate)
+		s.write("certs/next/previous.key", key)
+	}
+	out := s.run("cert revoke root --replaced")
+	s.check(unless(strings.Contains(out, "its present key stays valid"), "no warning: %s", out))
+}
+
 func TestANamesakeDoesNotHideTheEndOfAnAuthority(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -196,10 +251,14 @@ func TestEtcdAndAPIServer(t *testing.T) {
 		s.run("cert user " + name)
 	}
 	revoke("cay")
+	s.write("kept/dan.crt", s.read("certs/dan.crt"))
 	s.run("cert revoke dan --offline")
 	s.copy(etcd, "ca.crl")
-	for _, record := range []string{"issued/dan", "earlier/dan", "dan.crt"} {
+	for _, record := range []string{"issued/dan", "earlier/dan", "dan.crt", "revoked"} {
 		s.check(os.RemoveAll(s.path("certs/" + record)))
 	}
 	s.refused("cert sync", "knows only serial numbers")
+	s.run("cert revoke kept/dan.crt --offline")
+	s.copy(etcd, "ca.crl")
+	s.insist("cert sync")
 }

@@ -5,7 +5,10 @@ mod selection;
 
 use std::collections::BTreeMap;
 
-use tls::revocation::{Entries, List};
+use tls::{
+    issued::serial,
+    revocation::{Entries, List},
+};
 use usertext::escape::shell_path;
 
 use self::{cluster::Cluster, selection::Selection};
@@ -18,7 +21,7 @@ use super::{
     folder::Folder,
     ledger::{self, Issued},
     lists::{self, REVOKED},
-    row,
+    rotate, row,
 };
 use crate::{
     change::Goal,
@@ -51,6 +54,9 @@ async fn run(context: &Context, has_cluster: bool) -> Done {
     if has_cluster && !context.flags.get(flag::OFFLINE) {
         let opened = cluster.insert(Cluster::open(context, &authority).await.map_err(unchanged)?);
         let stored = opened.stored.entries();
+        let inherited =
+            rotate::revoked_by_earlier(&folder, &opened.client, &authority).await.map_err(unchanged)?;
+        entries.extend(inherited.iter().filter_map(|one| serial(&one.der)).map(<[u8]>::to_vec));
         if !context.flags.get(flag::FORCE) {
             let new = &entries - &stored;
             opened.check_lockout(&new, &selection.revoked_by(&new)).await?;

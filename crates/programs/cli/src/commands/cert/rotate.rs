@@ -5,15 +5,21 @@
 
 mod evidence;
 
-use tls::issued::{has_same_key, has_signed};
+use std::collections::BTreeSet;
+
+use client::Client;
+use tls::{
+    issued::{has_same_key, has_signed, key_id},
+    revocation::revokes,
+};
 
 use self::evidence::Evidence;
 use super::{
     AUTHORITY, DAY, HEADS,
     authority::{Authority, own},
-    end, folder,
+    dir_flag, end, folder,
     folder::Folder,
-    ledger,
+    ledger::{self, Issued},
     lists::{self, Stored},
     now, read_back, row,
 };
@@ -57,6 +63,57 @@ pub(super) fn previous(folder: &Folder) -> Done<Option<Authority>> {
     has_issued(folder)?.then(|| Authority::open_named(&folder.below(NEXT), PREVIOUS)).transpose()
 }
 
+/// The certificates of replaced authorities.
+fn retired(folder: &Folder) -> Done<Vec<Vec<u8>>> {
+    folder.below(RETIRED).files()?.iter().map(|file| folder.certificate(file)).collect()
+}
+
+/// The certificates of `authority` whose keys only an earlier authority has revoked in the cluster. A copy of the
+/// directory from before the rotation signs such lists, and members drop them with that authority.
+pub(super) async fn revoked_by_earlier(
+    folder: &Folder,
+    client: &Client,
+    authority: &Authority,
+) -> Done<Vec<Issued>> {
+    let mut earlier = retired(folder)?;
+    earlier.extend(previous(folder)?.map(|previous| previous.certificate));
+    if earlier.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut known = ledger::all(folder)?;
+    let mut keys = BTreeSet::new();
+    for old in &earlier {
+        let entries = Stored::read(client, old).await?.entries();
+        keys.extend(
+            known.iter().filter(|one| revokes(&entries, old, &one.der)).filter_map(|one| key_id(&one.der)),
+        );
+    }
+    let own = Stored::read(client, &authority.certificate).await?.entries();
+    known.retain(|Issued { der, .. }| {
+        key_id(der).is_some_and(|key| keys.contains(&key))
+            && authority.has_signed(der)
+            && !revokes(&own, &authority.certificate, der)
+    });
+    Ok(known)
+}
+
+/// The rotation must not take a revocation back, whatever `--yes` says.
+async fn check_revocations(
+    context: &Context,
+    client: &Client,
+    authority: &Authority,
+    goal: &mut Goal,
+) -> Done {
+    let revoked = revoked_by_earlier(&folder(context), client, authority).await?;
+    for name in revoked.iter().map(|one| &one.name).collect::<BTreeSet<_>>() {
+        goal.left(
+            format!("only the old authority has revoked {name}, whose new certificate works once that is not trusted"),
+            ["`", "mainstay cert sync", &dir_flag(context), "`, then the same command"].concat(),
+        );
+    }
+    Ok(())
+}
+
 /// The certificates in `ca.crt` other than those of this authority.
 fn other_authorities(folder: &Folder, authority: &[u8]) -> Done<Vec<Vec<u8>>> {
     let mut all = folder.authorities()?;
@@ -75,6 +132,8 @@ pub(crate) async fn trust(context: Context) -> Done {
     Authority::open(&folder)?;
     let next = folder.below(NEXT);
     if new_authority(&folder)?.is_none() {
+        // An interrupted `finish` may have left the authority before the last one, which `issue` would take for the old one.
+        folder.remove(next.dir())?;
         // Certificates name their issuer, so the names of the two must differ.
         let (certificate, key) =
             own(&format!("mainstay {}", backup::clock().0), now() + AUTHORITY_DAYS * DAY)?;
@@ -118,10 +177,17 @@ pub(crate) async fn issue(context: Context) -> Done {
                 super::warn_of_old_export(&context, &name);
                 rows.push(row(&path, &folder.facts(&path)?));
             }
-            Err(failed) => goal.left(
-                format!("{name} still has its old certificate: {}", failed.what),
-                "put its key into the directory, or remove its certificate; then the same command",
-            ),
+            Err(failed) => {
+                let how = if failed.next.is_empty() {
+                    "put its key into the directory, or remove its certificate"
+                } else {
+                    &failed.next
+                };
+                goal.left(
+                    format!("{name} still has its old certificate: {}", failed.what),
+                    format!("{how}; then the same command"),
+                );
+            }
         }
     }
     next.copy_key(AUTHORITY, &folder, AUTHORITY)?;
@@ -158,8 +224,10 @@ pub(crate) async fn finish(context: Context) -> Done {
     }
     let next = folder.below(NEXT);
     let previous = next.certificate(&next.certificate_of(PREVIOUS))?;
-    let mut evidence = Evidence::gather(&context, &context.connect().await?).await?;
-    evidence.check_members(&Authority::open(&folder)?).await;
+    let (client, authority) = (context.connect().await?, Authority::open(&folder)?);
+    let mut evidence = Evidence::gather(&context, &client).await?;
+    evidence.check_members(&authority).await;
+    check_revocations(&context, &client, &authority, &mut evidence.goal).await?;
     if !context.flags.get(flag::YES) {
         evidence.check_clients(&new, &previous);
         for name in signed_by(&folder, &previous)? {
@@ -170,6 +238,8 @@ pub(crate) async fn finish(context: Context) -> Done {
     unchanged_unless(evidence.goal)?;
     folder.below(RETIRED).keep(&previous)?;
     folder.write_authorities(&other_authorities(&folder, &previous)?)?;
+    // Without this file the rotation is over, whatever an interruption leaves of the others.
+    folder.remove(&next.certificate_of(AUTHORITY))?;
     folder.remove(next.dir())?;
     let rows = vec![row(&folder.certificate_of(AUTHORITY), &read_back(&new)?)];
     report(
@@ -181,9 +251,11 @@ pub(crate) async fn finish(context: Context) -> Done {
 
 async fn check_finished(context: &Context, folder: &Folder) -> Done {
     let authority = Authority::open(folder)?;
-    let mut evidence = Evidence::gather(context, &context.connect().await?).await?;
-    let retired = folder.below(RETIRED).files()?.into_iter().map(|file| folder.certificate(&file));
-    evidence.check_retired(folder, &retired.collect::<Done<Vec<_>>>()?).await?;
+    folder.remove(folder.below(NEXT).dir())?;
+    let client = context.connect().await?;
+    let mut evidence = Evidence::gather(context, &client).await?;
+    evidence.check_retired(folder, &retired(folder)?).await?;
+    check_revocations(context, &client, &authority, &mut evidence.goal).await?;
     let checked = evidence.labels();
     evidence.goal.reached()?;
     if context.format == Format::Plain {

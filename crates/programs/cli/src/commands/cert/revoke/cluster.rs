@@ -20,7 +20,7 @@ use crate::{
         dir_flag,
         folder::Folder,
         ledger::{self, Issued},
-        lists::Stored,
+        lists::{REVOKED, Stored},
         members::{self, Answer, Member},
         probe::Probe,
         rotate,
@@ -35,7 +35,7 @@ const RETRY: Duration = Duration::from_millis(100);
 
 pub(super) struct Cluster<'a> {
     pub(super) stored: Stored,
-    client: Client,
+    pub(super) client: Client,
     members: Vec<Member>,
     authority: &'a Authority,
 }
@@ -190,10 +190,13 @@ impl<'a> Cluster<'a> {
 
 /// Whether a name is revoked of which the directory knows no certificate.
 fn has_name_without_serial(folder: &Folder, authority: &Authority, entries: &Entries) -> bool {
-    let issued = ledger::all(folder).unwrap_or_default();
+    // One that was revoked by its file is in no other folder.
+    let by_file = folder.below(REVOKED).files().unwrap_or_default();
+    let mut known: Vec<Vec<u8>> = by_file.iter().filter_map(|file| folder.certificate(file).ok()).collect();
+    known.extend(ledger::all(folder).unwrap_or_default().into_iter().map(|one| one.der));
     let mut names =
         entries.iter().filter(|entry| is_name_entry(entry)).map(|entry| Entries::from([entry.clone()]));
-    names.any(|name| !issued.iter().any(|one| revokes(&name, &authority.certificate, &one.der)))
+    names.any(|name| !known.iter().any(|der| revokes(&name, &authority.certificate, der)))
 }
 
 /// Fails unless the member accepts a valid certificate, and refuses each of these serial numbers.

@@ -19,7 +19,7 @@ use crate::{
     },
     context::Context,
     fail::{Done, Failed},
-    flag,
+    flag, output,
 };
 
 /// The longest serial number (RFC 5280, 4.1.2.2).
@@ -113,6 +113,12 @@ impl<'a> Selection<'a> {
         let named = self.known.iter().filter(|one| has_name(one, name)).map(|one| one.der.clone());
         let (kept, meant): (Vec<_>, Vec<_>) =
             named.partition(|der| keeps_current && current.iter().any(|current| has_same_key(current, der)));
+        if keeps_current && meant.is_empty() {
+            output::eprint_text(&format!(
+                "Warning: the directory knows no earlier key of {}, and its present key stays valid. If that key is the lost one, first replace it, with --overwrite\n",
+                output::shown(name.as_bytes())
+            ));
+        }
         meant.iter().try_for_each(|der| self.add_key(der))?;
         // This covers what the directory has no record of: what release 1.0 has overwritten, or another copy has signed.
         if kept.iter().chain(&meant).any(|der| common_name(der).as_deref() == Some(name)) {
