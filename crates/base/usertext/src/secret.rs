@@ -62,6 +62,10 @@ impl<T> fmt::Debug for Secret<T> {
 /// Remembers the secrets among the arguments and variables of the process that [`scrub`] could not tell by their shapes.
 pub fn learn(args: &[String], variables: impl Iterator<Item = (String, String)>) {
     for (before, argument) in args.iter().zip(args.iter().skip(1)) {
+        // As curl and etcdctl 2 take it. The error for an unknown flag quotes the whole word.
+        if let Some(login) = argument.strip_prefix("-u") {
+            learn_value("user", login);
+        }
         match argument.split_once('=').filter(|_| argument.starts_with('-')) {
             Some((flag, value)) => learn_value(flag, value),
             None if before.starts_with('-') && !before.contains('=') && !argument.starts_with('-') => {
@@ -97,7 +101,10 @@ fn learn_value(name: &str, value: &str) {
     let password = password.or_else(in_url).filter(|text| {
         text.len() >= PASSWORD_BYTES_MIN && !text.bytes().all(|byte| byte.is_ascii_alphabetic())
     });
-    if let Some(secret) = password.or(shapes::may_be_key(value).then_some(value)) {
+    // Lists and options, such as `jwt,priv-key=FILE`, have several places for a key.
+    let options = value.split(',').map(|part| part.split_once('=').map_or(part, |(_, value)| value));
+    let keys = [value].into_iter().chain(options).filter(|text| shapes::may_be_key(text));
+    for secret in password.into_iter().chain(keys) {
         let mut learned = LEARNED.write().unwrap_or_else(PoisonError::into_inner);
         if learned.len() < LEARNED_MAX {
             learned.insert(secret.to_owned());
@@ -185,6 +192,12 @@ mod tests {
             scrub(&format!("ann password zone-one s3cret-one,s3cret-two,s3cret-three,{hex}")),
             "ann password zone-one left out,left out,left out,left out"
         );
+        let inner = "0b".repeat(32);
+        learn(
+            &["etcd".into(), "-uann:s3cret-five".into(), format!("--auth-token=jwt,priv-key={inner}")],
+            [].into_iter(),
+        );
+        assert_eq!(scrub(&format!("-uann:s3cret-five priv-key={inner}")), "-uann:left out priv-key=left out");
         learn_file(b"data-dir: http://ann:s3cret-four@host\n");
         assert_eq!(scrub("stat http:/ann:s3cret-four@host"), "stat http:/ann:left out@host");
         assert_eq!(format!("{:?}", Some(Secret::from("x"))), "Some(left out)");
