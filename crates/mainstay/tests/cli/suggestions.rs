@@ -14,6 +14,7 @@ const MENTIONS: &[&str] = &[
     "mainstay recover apply` has left it",
     "mainstay member add` printed",
     "mainstay cert user`\",",
+    "mainstay cert revoke` revoked",
     "mainstay apiserver\",",
     "mainstay repair\",",
     "mainstay encryption enable`",
