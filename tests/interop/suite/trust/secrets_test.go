@@ -22,20 +22,23 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// mark is in each secret, near its start and its end, so that a shortened one is found too.
-const mark = "5ec2e7face"
+// markOf is in each secret, near its start and its end, so that a shortened one is found too. Each case has its own, because a
+// command may list the keys that another case has stored below its secret.
+func markOf(number int) string { return fmt.Sprintf("5ec2e%05x", number) }
 
 // password has no shape. It is known as one because a variable has it too.
-const password = "p" + mark + "!"
+func password(mark string) string { return "p" + mark + "!" }
 
-var secrets = map[string]string{
-	"backup key":     strings.ToUpper("age-secret-key-1" + mark + strings.Repeat("q", 38) + mark),
-	"private key":    "-----BEGIN PRIVATE KEY-----\nMIGH" + mark + strings.Repeat("A", 50) + "\n" + strings.Repeat("B", 30) + mark + "\n-----END PRIVATE KEY-----",
-	"key in base64":  "Q" + mark + strings.Repeat("Zz", 10) + "+" + mark + "A=",
-	"key in hex":     mark + strings.Repeat("1b", 22) + mark,
-	"token":          "eyJhbGciOiJFUzI1NiJ9.eyJ" + mark + ".c2ln" + mark,
-	"URL with login": "http://ann:u" + mark + "@127.0.0.1:2379",
-	"password":       password,
+func secrets(mark string) map[string]string {
+	return map[string]string{
+		"backup key":     strings.ToUpper("age-secret-key-1" + mark + strings.Repeat("q", 38) + mark),
+		"private key":    "-----BEGIN PRIVATE KEY-----\nMIGH" + mark + strings.Repeat("A", 50) + "\n" + strings.Repeat("B", 30) + mark + "\n-----END PRIVATE KEY-----",
+		"key in base64":  "Q" + mark + strings.Repeat("Zz", 10) + "+" + mark + "A=",
+		"key in hex":     mark + strings.Repeat("1b", 22) + mark,
+		"token":          "eyJhbGciOiJFUzI1NiJ9.eyJ" + mark + ".c2ln" + mark,
+		"URL with login": "http://ann:u" + mark + "@127.0.0.1:2379",
+		"password":       password(mark),
+	}
 }
 
 // place is a flag of a program, and the way in which it gets the secret.
@@ -104,12 +107,12 @@ func TestSecrets(t *testing.T) {
 	var cases sync.WaitGroup
 	defer cases.Wait()
 	known := place{"server", "backup-encrypt-to", "ETCD_"}
-	s.check(unless(strings.Contains(worker{s, "127.0.0.2"}.output(known, "x"+mark), mark), "the test does not see what a program quotes"))
+	first := markOf(0)
+	s.check(unless(strings.Contains(worker{s, "127.0.0.2"}.output(known, "x"+first, first), first), "the test does not see what a program quotes"))
 	places, tried := s.places(), 0
 	s.check(unless(len(places) > 800 && slices.Contains(places, known), "only %d places were found", len(places)))
-	leak := regexp.MustCompile(`(?i).{0,120}` + mark + `.{0,40}`)
 	for _, at := range places {
-		for _, kind := range slices.Sorted(maps.Keys(secrets)) {
+		for _, kind := range slices.Sorted(maps.Keys(secrets(first))) {
 			isRefused := at.program == "server" && strings.HasSuffix(kind, " key")
 			// A new flag does not change which other cases are drawn.
 			draw := int(crc32.ChecksumIEEE(fmt.Append(nil, at, kind))) + number("TRUST_SEED", 0)
@@ -117,10 +120,11 @@ func TestSecrets(t *testing.T) {
 				continue
 			}
 			tried++
-			w := <-idle
+			w, mark := <-idle, markOf(tried)
 			cases.Go(func() {
 				defer func() { idle <- w }()
-				if out := w.output(at, secrets[kind]); strings.Contains(strings.ToLower(out), mark) {
+				if out := w.output(at, secrets(mark)[kind], mark); strings.Contains(strings.ToLower(out), mark) {
+					leak := regexp.MustCompile(`(?i).{0,120}` + mark + `.{0,40}`)
 					t.Errorf("%v shows a %s: %s", at, kind, leak.FindString(out))
 				}
 			})
@@ -138,7 +142,7 @@ type worker struct {
 func (s worker) url() string { return "http://" + s.host + ":3379" }
 
 // output returns all that a program prints or serves.
-func (s worker) output(at place, secret string) string {
+func (s worker) output(at place, secret, mark string) string {
 	s.check(os.RemoveAll(s.path("case")))
 	s.write("case/given", []byte(secret+"\n"))
 	settings := maps.Clone(map[string]map[string]string{
@@ -148,7 +152,7 @@ func (s worker) output(at place, secret string) string {
 		"gateway start":    {"listen-addr": s.host + ":3379"},
 	}[at.program])
 	delete(settings, at.flag)
-	args, variables := strings.Fields(at.program), []string{"HOME=" + s.path("case"), "TMPDIR=" + s.path("case"), "SHOP_PASSWORD=" + password}
+	args, variables := strings.Fields(at.program), []string{"HOME=" + s.path("case"), "TMPDIR=" + s.path("case"), "SHOP_PASSWORD=" + password(mark)}
 	for name, value := range settings {
 		args = append(args, "--"+name+"="+value)
 	}
