@@ -136,7 +136,7 @@ func restoredTwice(t *testing.T) {
 		w.start(n)
 	}
 	w.servesRestoredKey(w.members...)
-	file := filepath.Join(w.root, "second.db")
+	file := filepath.Join(t.TempDir(), "second.db")
 	mainstay(w, "put", "later", "kept", "--endpoints", w.address(1, 2379))
 	mainstay(w, "etcdctl", "--endpoints", w.address(1, 2379), "snapshot", "save", file)
 	mainstay(w, "etcdctl", "--endpoints", w.address(3, 2379), "del", "restored")
