@@ -98,20 +98,18 @@ pub(super) async fn revoked_by_earlier(
 }
 
 /// The rotation must not take a revocation back, whatever `--yes` says.
-async fn check_revocations(
-    context: &Context,
-    client: &Client,
-    authority: &Authority,
-    goal: &mut Goal,
-) -> Done {
-    let revoked = revoked_by_earlier(&folder(context), client, authority).await?;
+async fn check_revocations(context: &Context, client: &Client, authority: &Authority, goal: &mut Goal) {
+    let revoked = revoked_by_earlier(&folder(context), client, authority).await.unwrap_or_else(|failed| {
+        let what = format!("the revocations of the old authority cannot be checked: {}", failed.what);
+        goal.left(what, "the same command, as root, while the cluster has a quorum");
+        Vec::new()
+    });
     for name in revoked.iter().map(|one| &one.name).collect::<BTreeSet<_>>() {
         goal.left(
             format!("only the old authority has revoked {name}, whose new certificate works once that is not trusted"),
             ["`", "mainstay cert sync", &dir_flag(context), "`, then the same command"].concat(),
         );
     }
-    Ok(())
 }
 
 /// The certificates in `ca.crt` other than those of this authority.
@@ -227,7 +225,7 @@ pub(crate) async fn finish(context: Context) -> Done {
     let (client, authority) = (context.connect().await?, Authority::open(&folder)?);
     let mut evidence = Evidence::gather(&context, &client).await?;
     evidence.check_members(&authority).await;
-    check_revocations(&context, &client, &authority, &mut evidence.goal).await?;
+    check_revocations(&context, &client, &authority, &mut evidence.goal).await;
     if !context.flags.get(flag::YES) {
         evidence.check_clients(&new, &previous);
         for name in signed_by(&folder, &previous)? {
@@ -255,7 +253,7 @@ async fn check_finished(context: &Context, folder: &Folder) -> Done {
     let client = context.connect().await?;
     let mut evidence = Evidence::gather(context, &client).await?;
     evidence.check_retired(folder, &retired(folder)?).await?;
-    check_revocations(context, &client, &authority, &mut evidence.goal).await?;
+    check_revocations(context, &client, &authority, &mut evidence.goal).await;
     let checked = evidence.labels();
     evidence.goal.reached()?;
     if context.format == Format::Plain {
