@@ -166,13 +166,18 @@ func TestDivergedLeader(t *testing.T) {
 		source.expect(source.root, 0, "put shop/a "+value)
 		source.expect(source.root, 0, "etcdctl snapshot save "+value)
 	}
-	c := prepare(t, shape{voters: "mmm"})
+	// Only etcd joins members that were restored from another snapshot.
+	c := prepare(t, shape{voters: string(etcd37) + "mm"})
 	for i, value := range []string{"old", "new", "new"} {
 		m := c.members[i]
 		c.expect(nil, 0, fmt.Sprintf("etcdutl snapshot restore %s --name %s --data-dir %s --initial-advertise-peer-urls http://%s %s",
 			source.path(value), m.name, m.path("data"), m.front, c.initialCluster()))
 		c.launch(m)
 	}
+	c.check(c.await(c.members[0]))
+	_ = c.members[0].Stop(limit)
+	c.voters, c.members[0].program = "mmm", ours
+	c.restart(c.members[0])
 	c.eventually(func() error { return c.says(c.root, "member lead m1", "is the leader") })
 	c.eventually(func() error { return c.says(c.root, "put shop/b 1", "at revision") })
 	c.eventually(func() error { return c.says(c.root, "status", "degraded", "corrupt:", "(m1)") })
