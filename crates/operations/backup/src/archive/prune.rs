@@ -53,6 +53,11 @@ impl Archive {
         Ok(self.catalogue.accepting_loss())
     }
 
+    /// Adds the lost changes of users, which only an inspection finds, to [`Archive::accepting_loss`].
+    pub fn accept_lost_users(&self, coverage: &crate::Coverage, pruning: &mut Pruning) {
+        self.catalogue.accept_lost_users(&coverage.after_lost_users, pruning);
+    }
+
     fn refuse_after(&self, failure: Option<&ReadFailure>) -> Result<()> {
         failure
             .map_or(Ok(()), |failure| Err(failure.clone().prevents(self.target.url(), "nothing is removed")))

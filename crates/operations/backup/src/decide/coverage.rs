@@ -20,7 +20,7 @@ use super::{
     catalogue::{Catalogue, Drill, History, UsersDelta},
     delta::check::Contents,
     fork::Fork,
-    names::{DeltaName, Lineage, Name},
+    names::{DeltaName, Lineage},
     obstacle::Obstacle,
     time::Time,
 };
@@ -96,6 +96,8 @@ pub struct Coverage {
     pub users_until: Option<Time>,
     /// Whether the last change of users was stored, and is gone.
     pub has_lost_users: bool,
+    /// The deltas that follow an earlier change of users which is gone.
+    pub(crate) after_lost_users: Vec<DeltaName>,
     /// The last drill.
     pub drill: Option<Drill>,
     /// Number of objects whose contents were not read.
@@ -137,20 +139,18 @@ impl Coverage {
             let is_lost = |stored| users::is_lost(history, stored, given.contents);
             stored_users(history, given.expected).map(|stored| stored.is_some_and(is_lost))
         });
-        // A damaged object, or the loss of the last change, already explains what a delta misses.
-        let unexplained = newest.filter(|_| catalogue.damaged.is_empty() && !lacks_noted && !lacks_expected);
-        let lost_users =
-            unexplained.and_then(|history| users::after_loss(history, given.contents)).map(|next| {
-                let reason = "it is missing, and had a change of users, roles or permissions";
-                (format!("a delta before {}", Name::Delta(next)), reason.to_owned())
-            });
+        // A damaged or unreadable object may be the one that a delta misses.
+        let after_losses = catalogue.lineages.iter().filter(|_| catalogue.damaged.is_empty());
         let repair = given.expected.and_then(|expected| repair(catalogue, expected));
         let mut found = Coverage {
             ranges,
             gaps,
-            damaged: objects.chain(lineages).chain(lost_users).collect(),
+            damaged: objects.chain(lineages).collect(),
             users_until: newest.and_then(|history| users::until(history, given.contents)),
             has_lost_users: lacks_noted || lacks_expected,
+            after_lost_users: after_losses
+                .flat_map(|history| users::after_losses(history, given.contents))
+                .collect(),
             drill: catalogue.lineages.iter().rev().find_map(|history| history.drill.clone()),
             unread: given.unread,
             is_continuous: newest
@@ -220,6 +220,7 @@ impl Coverage {
             uncompared: 0,
             users_until: None,
             has_lost_users: false,
+            after_lost_users: Vec::new(),
             drill: None,
             unread: 0,
             is_continuous: false,
@@ -254,7 +255,7 @@ impl Coverage {
     pub fn is_intact(&self) -> bool {
         let is_sound = self.damaged.is_empty() && self.unreadable.is_empty() && self.forks.is_empty();
         is_sound
-            && !self.has_lost_users
+            && self.lost_users().is_none()
             && !self.ranges.is_empty()
             && self.gaps.iter().all(|gap| !gap.is_lost)
     }

@@ -167,6 +167,17 @@ impl Catalogue {
         pruning
     }
 
+    /// Also accepts the loss of the changes of users before these deltas, as far as a full backup has followed them.
+    pub(crate) fn accept_lost_users(&self, after: &[DeltaName], pruning: &mut Pruning) {
+        for delta in after {
+            let fulls = self.history(delta.lineage).into_iter().flat_map(|history| &history.fulls);
+            if let Some(next) = fulls.map(Full::revision).find(|revision| *revision >= delta.first) {
+                let kept_from = pruning.kept_from.entry(delta.lineage).or_default();
+                *kept_from = next.max(*kept_from);
+            }
+        }
+    }
+
     /// Whether a lineage is no longer written to, and all its full backups are known.
     fn is_over(&self, history: &History) -> bool {
         let is_newest = self.lineages.last().is_some_and(|newest| newest.lineage == history.lineage);

@@ -254,6 +254,13 @@ fn the_loss_of_an_earlier_change_of_users_is_damage() {
     let first = thinned.lineages[0].deltas.remove(0);
     thinned.lineages[0].thinned.push(DeltaName { is_thinned: true, ..first });
     assert!(is_intact(&thinned, false), "the hourly state has the change");
+    let mut followed = running(&[(1, 10, 1), (1, 20, 2), (2, 30, 3)], &[(1, 11, 15), (1, 16, 20)], 30);
+    followed.lineages[0].fulls[1].seal.auth_revision = 3;
+    assert!(is_intact(&followed, true) && !is_intact(&followed, false), "earlier points still lack it");
+    let mut pruning = crate::Pruning::default();
+    followed.accept_lost_users(&followed.lineages[0].deltas[1..], &mut pruning);
+    followed.lineages[0].kept_from = pruning.kept_from[&lineage(1)];
+    assert!(is_intact(&followed, false), "the loss was accepted");
     backup.lineages[0].fulls[0].seal.auth_revision = 3;
     assert!(is_intact(&backup, false), "the full backup has it");
 }

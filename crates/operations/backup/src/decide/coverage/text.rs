@@ -6,7 +6,7 @@ use super::{Coverage, Gap, Range, Verdict, users};
 use crate::decide::{
     catalogue::Drill,
     fork::Fork,
-    names::Lineage,
+    names::{Lineage, Name},
     obstacle::Obstacle,
     time::{SECOND, Time},
 };
@@ -204,9 +204,14 @@ impl Coverage {
         }
     }
 
-    /// [`Coverage::has_lost_users`] in words.
-    pub(crate) fn lost_users(&self) -> Option<String> {
-        self.has_lost_users.then(|| format!("{LOST}: {}", users::LOST))
+    /// The newest change of users that is gone, in words.
+    #[must_use]
+    pub fn lost_users(&self) -> Option<String> {
+        if self.has_lost_users {
+            return Some(format!("{LOST}: {}", users::LOST));
+        }
+        let next = Name::Delta(*self.after_lost_users.last()?);
+        Some(format!("{LOST}: a change of users, roles or permissions before {next}"))
     }
 
     fn details(&self, gaps_max: usize) -> Vec<String> {

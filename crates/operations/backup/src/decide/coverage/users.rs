@@ -7,7 +7,7 @@ use crate::decide::{
     delta::check::Contents,
     names::DeltaName,
     time::Time,
-    users::UsersVersion,
+    users::{References, UsersVersion},
 };
 
 /// What a backup without that change lacks.
@@ -50,20 +50,21 @@ pub(super) fn is_lost(
         && history.deltas.iter().filter_map(newest).all(|version| version.number() < stored.version)
 }
 
-/// The first delta that names an earlier change which is gone. `None` also if a delta was not read.
-pub(super) fn after_loss(history: &History, contents: &BTreeMap<DeltaName, Contents>) -> Option<DeltaName> {
+/// The deltas that are the first to name an earlier change which is gone. Empty also if a delta was not read.
+pub(super) fn after_losses(history: &History, contents: &BTreeMap<DeltaName, Contents>) -> Vec<DeltaName> {
     let read = history.deltas.iter().map(|delta| Some((*delta, &contents.get(delta)?.users_references)));
-    let read: Vec<_> = read.collect::<Option<_>>()?;
-    let recorded: BTreeSet<UsersVersion> =
+    let read: Vec<_> = read.collect::<Option<_>>().unwrap_or_default();
+    let mut known: BTreeSet<UsersVersion> =
         read.iter().flat_map(|(_, found)| &found.recorded).copied().collect();
-    let mut named = BTreeSet::new();
-    read.into_iter().find_map(|(delta, found)| {
-        let mut unknown = found.named.difference(&recorded).filter(|version| named.insert(**version));
-        let base = history.fulls.iter().rfind(|full| full.revision() <= delta.last)?;
-        // Otherwise retention has removed the change, or it is in a gap that is reported anyway.
-        let is_lost = unknown.any(|version| *version > base.users())
+    let follows_loss = |(delta, found): (DeltaName, &References)| {
+        let missing = found.named.iter().filter(|version| known.insert(**version)).max()?;
+        let base = history.fulls.iter().rfind(|full| full.revision() < delta.first)?;
+        // Otherwise retention has removed the change, its loss was accepted, or it is in a gap that is reported anyway.
+        let is_lost = *missing > base.users()
+            && base.revision() >= history.kept_from
             && history.thinned.iter().all(|state| state.last < base.revision())
             && history.reach(base.revision()) >= delta.last;
         is_lost.then_some(delta)
-    })
+    };
+    read.into_iter().filter_map(follows_loss).collect()
 }

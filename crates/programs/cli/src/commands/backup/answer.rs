@@ -182,7 +182,7 @@ pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
         "{} damaged, {} lost{}",
         output::count(coverage.damaged.len() as i64, "object"),
         output::count(lost as i64, "range"),
-        if coverage.has_lost_users { ", and the last change of users is lost" } else { "" }
+        if coverage.lost_users().is_some() { ", and a change of users is lost" } else { "" }
     );
     Err(match coverage.ranges.last() {
         None => {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use backup::{Archive, Depth, Inspection, Inspector, Pruning, Retention, Target, Verdict};
+use backup::{Archive, Depth, Gap, Inspection, Inspector, Pruning, Retention, Target, Verdict};
 use serde_json::json;
 
 use super::{answer, side, target};
@@ -94,8 +94,9 @@ fn check(before: &Archive, pruning: &Pruning, purpose: Purpose, goal: &mut Goal)
             "",
         );
     } else if !matches!(purpose, Purpose::Retention { .. }) {
-        let found =
-            Inspector::new(&before.target).look(Depth::Newest, None, backup::clock(), &|_, _, _| {})?;
+        // Only the contents of the deltas show a lost change of users.
+        let depth = if matches!(purpose, Purpose::AcceptLoss) { Depth::All } else { Depth::Newest };
+        let found = Inspector::new(&before.target).look(depth, None, backup::clock(), &|_, _, _| {})?;
         let coverage = found.coverage;
         for fork in &coverage.forks {
             goal.left(fork.text(), "prune with --accept-loss, which lists the histories that are left");
@@ -104,9 +105,10 @@ fn check(before: &Archive, pruning: &Pruning, purpose: Purpose, goal: &mut Goal)
             for (name, reason) in &coverage.damaged {
                 goal.left(format!("{name} stays: {reason}"), "put the right objects back, or move them away");
             }
-            if let Some(gap) = coverage.gaps.iter().find(|gap| gap.is_lost) {
+            let gap = coverage.gaps.iter().find(|gap| gap.is_lost).map(Gap::text);
+            if let Some(lost) = gap.or_else(|| coverage.lost_users()) {
                 goal.left(
-                    format!("the backup still reports: {}", gap.text()),
+                    format!("the backup still reports: {lost}"),
                     format!("take a full backup; {AGAIN}"),
                 );
             }
@@ -155,8 +157,10 @@ fn accepting_loss(target: &Target, Inspection { coverage, archive }: Inspection)
         Failed::new(format!("cannot accept the loss while {}", coverage.summary().headline))
             .next("take a full backup first")
     })?;
-    let pruning = archive.accepting_loss()?;
-    let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).map(|gap| format!("\n  {}", gap.text()));
+    let mut pruning = archive.accepting_loss()?;
+    archive.accept_lost_users(&coverage, &mut pruning);
+    let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).map(Gap::text);
+    let lost = lost.chain(coverage.lost_users()).map(|text| format!("\n  {text}"));
     let names = pruning.names();
     let (removed, stay): (Vec<_>, Vec<_>) =
         coverage.damaged.iter().partition(|(name, _)| names.contains(name));
