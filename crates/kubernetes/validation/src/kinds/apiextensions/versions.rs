@@ -50,7 +50,7 @@ pub(super) fn label(name: Text<'_>, e: &mut Errors) {
     e.check(name).that(problems.is_empty(), problems.join(","));
 }
 
-/// Validates the versions, without the parts that all have in common.
+/// Validates the versions, without the parts that all have in common. `old` is the stored definition of an update.
 pub(super) fn validate_each(spec: Spec<'_>, old: Option<Spec<'_>>, e: &mut Errors) {
     let versions = spec.versions();
     let shared = Shared::of(spec);
