@@ -56,8 +56,8 @@ pub(crate) fn authorities(loaded: &Loaded) -> &[CertificateDer<'static>] {
 }
 
 /// The id of the trusted key that a chain leads to.
-pub(crate) fn authority_of(chain: &[impl AsRef<[u8]>], loaded: &Loaded) -> Option<String> {
-    let signer = |one: &[u8]| authorities(loaded).iter().find(|authority| issued::has_signed(authority, one));
+pub(crate) fn authority_of(chain: &[impl AsRef<[u8]>], trusted: &[CertificateDer<'_>]) -> Option<String> {
+    let signer = |one: &[u8]| trusted.iter().find(|authority| issued::has_signed(authority, one));
     issued::key_id(chain.iter().find_map(|one| signer(one.as_ref()))?)
 }
 
@@ -172,8 +172,7 @@ impl Trust {
     fn collect(&self) {
         let mut clients = self.clients.lock().ignore_poison();
         let of_clients = self.acceptors.iter().filter(|acceptor| acceptor.side == TlsSide::Client);
-        let collected = of_clients.map(|acceptor| (acceptor.handshakes.collect(), acceptor.files.current()));
-        clients.update(collected, backup::clock().0);
+        clients.update(of_clients.map(|acceptor| acceptor.handshakes.collect()), backup::clock().0);
     }
 
     /// The clients of the last day with their certificates, unless these are revoked.

@@ -110,7 +110,7 @@ impl Certificates {
             }
             let Some(file) = &tls.trusted_ca else { continue };
             let of_clients = clients.iter().filter_map(|client| client.authority.clone());
-            let used = Vec::from_iter(of_clients.chain(authority_of(&loaded.chain, &loaded)));
+            let used = Vec::from_iter(of_clients.chain(authority_of(&loaded.chain, authorities(&loaded))));
             if let Some(validity) = of_authorities(&parse_all(authorities(&loaded)), &used) {
                 judge(Holder::Authority, validity, self.renewal_of_authority(file));
             }

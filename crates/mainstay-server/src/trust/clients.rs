@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
@@ -11,7 +10,7 @@ use doctor::{
     trust::{ClientUse, Der, KeptClients},
 };
 use serve::handshakes::{Collected, Visit, Visitor};
-use tls::{Loaded, issued::fingerprint, validity::Validity};
+use tls::{issued::fingerprint, validity::Validity};
 
 use super::authority_of;
 
@@ -50,13 +49,13 @@ impl Clients {
     }
 
     /// Takes what all ports for clients have collected.
-    pub(super) fn update(&mut self, ports: impl Iterator<Item = (Collected, Arc<Loaded>)>, now: u64) {
+    pub(super) fn update(&mut self, ports: impl Iterator<Item = Collected>, now: u64) {
         self.kept.uses.values_mut().for_each(|(client, _)| client.open = 0);
-        for (collected, loaded) in ports {
+        for collected in ports {
             if collected.is_partial {
                 self.kept.since = now;
             }
-            collected.visits.iter().for_each(|visit| self.record(visit, &loaded, now));
+            collected.visits.iter().for_each(|visit| self.record(visit, now));
             self.refusals.extend((collected.refusals > 0).then(|| (Instant::now(), collected.refusals)));
             self.refusing_hosts
                 .extend(collected.refusing_hosts.into_iter().map(|host| (host, Instant::now())));
@@ -66,7 +65,7 @@ impl Clients {
         self.forget(now);
     }
 
-    fn record(&mut self, visit: &Visit, loaded: &Loaded, now: u64) {
+    fn record(&mut self, visit: &Visit, now: u64) {
         let Visitor { host, chain, server_chain } = &*visit.visitor;
         let (Some(own), Some(shown)) = (chain.first(), server_chain.first()) else { return };
         let id = fingerprint(&[own, shown, host.as_bytes()].concat());
@@ -76,11 +75,12 @@ impl Clients {
         }
         let (client, _) = self.kept.uses.entry(id).or_insert_with(|| {
             self.has_unsaved = true;
+            let trusted = visit.verifier.as_ref().map_or(&[][..], |verifier| verifier.authorities());
             let client = ClientUse {
                 name: tls::der::common_name(own).unwrap_or_default(),
                 host: host.clone(),
-                authority: authority_of(chain, loaded),
-                member_authority: authority_of(server_chain, loaded),
+                authority: authority_of(chain, trusted),
+                member_authority: authority_of(server_chain, trusted),
                 ..ClientUse::default()
             };
             (client, Der(own.clone()))
@@ -137,5 +137,31 @@ impl Clients {
             next: next.into(),
             cure: Vec::new(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::Arc, time::SystemTime};
+
+    use tls::{CertNames, Verifier, issued::key_id};
+
+    use super::*;
+
+    /// `rotate-ca finish` finds the connections of a removed authority by this record.
+    #[test]
+    fn a_connection_belongs_to_the_authority_that_was_trusted_at_its_handshake() {
+        let [old, new] = [(); 2].map(|()| rcgen::generate_simple_self_signed([]).unwrap().cert.der().clone());
+        for (trusted, authority) in [(&old, key_id(&old)), (&new, None)] {
+            let verifier = Verifier::new(vec![trusted.clone()], &[], CertNames::default()).unwrap();
+            let chain = vec![old.to_vec()];
+            let visitor = Arc::new(Visitor { host: "a".into(), server_chain: chain.clone(), chain });
+            let visit =
+                Visit { visitor, open: 1, connected: SystemTime::now(), verifier: Some(Arc::new(verifier)) };
+            let mut clients = Clients::new(KeptClients::default(), Duration::ZERO);
+            clients.update([Collected { visits: vec![visit], ..Collected::default() }].into_iter(), 0);
+            let (client, _) = clients.kept.uses.values().next().unwrap();
+            assert_eq!([&client.authority, &client.member_authority], [&authority; 2]);
+        }
     }
 }

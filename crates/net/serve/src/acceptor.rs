@@ -191,7 +191,8 @@ impl Acceptor {
         if let Some(chain) = stream.get_ref().1.peer_certificates().filter(|_| !self.tls.cert_optional) {
             identity.standing = Some(Box::new(Standing::new(Arc::clone(self), chain.to_vec(), member)));
             if self.side == TlsSide::Client && !identity.is_member {
-                identity.counted = self.handshakes.accepted(chain, &loaded.chain, remote);
+                identity.counted =
+                    self.handshakes.accepted(chain, &loaded.chain, loaded.tls.users.as_ref(), remote);
             }
         }
         Ok((stream, identity))

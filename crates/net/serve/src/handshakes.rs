@@ -8,6 +8,7 @@ use std::{
 
 use os::IgnorePoison;
 use rustls::pki_types::CertificateDer;
+use tls::Verifier;
 
 /// The most visitors, and the most refusing hosts, between two collections.
 const RECORDS_MAX: usize = 10_000;
@@ -32,6 +33,8 @@ pub struct Visit {
     pub open: usize,
     /// The time of the last handshake.
     pub connected: SystemTime,
+    /// What has accepted the first one. The files may have changed since, and lack its authority.
+    pub verifier: Option<Arc<Verifier>>,
 }
 
 /// What has happened since the last collection.
@@ -53,10 +56,17 @@ pub struct Handshakes(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// With the last handshake, and a value of which each open connection has a clone.
-    visitors: BTreeMap<Arc<Visitor>, (SystemTime, Arc<()>)>,
+    visitors: BTreeMap<Arc<Visitor>, Connections>,
     has_news: bool,
     collected: Collected,
+}
+
+#[derive(Debug)]
+struct Connections {
+    connected: SystemTime,
+    verifier: Option<Arc<Verifier>>,
+    /// Each open connection has a clone.
+    open: Arc<()>,
 }
 
 fn host_of(remote: &str) -> String {
@@ -69,6 +79,7 @@ impl Handshakes {
         &self,
         chain: &[CertificateDer<'_>],
         server_chain: &[CertificateDer<'_>],
+        verifier: Option<&Arc<Verifier>>,
         remote: &str,
     ) -> Option<Arc<()>> {
         let copy = |chain: &[CertificateDer<'_>]| chain.iter().map(|one| one.to_vec()).collect();
@@ -81,9 +92,10 @@ impl Handshakes {
         }
         state.has_news |= is_new;
         let now = SystemTime::now();
-        let (connected, open) = state.visitors.entry(Arc::new(visitor)).or_insert((now, Arc::default()));
-        *connected = now;
-        Some(Arc::clone(open))
+        let first = || Connections { connected: now, verifier: verifier.cloned(), open: Arc::default() };
+        let connections = state.visitors.entry(Arc::new(visitor)).or_insert_with(first);
+        connections.connected = now;
+        Some(Arc::clone(&connections.open))
     }
 
     pub(crate) fn refused(&self) {
@@ -108,9 +120,10 @@ impl Handshakes {
         let mut state = self.0.lock().ignore_poison();
         let mut collected = std::mem::take(&mut state.collected);
         state.has_news = false;
-        state.visitors.retain(|visitor, (connected, open)| {
+        state.visitors.retain(|visitor, Connections { connected, verifier, open }| {
             let open = Arc::strong_count(open) - 1;
-            collected.visits.push(Visit { visitor: Arc::clone(visitor), open, connected: *connected });
+            let (visitor, verifier) = (Arc::clone(visitor), verifier.clone());
+            collected.visits.push(Visit { visitor, open, connected: *connected, verifier });
             open > 0
         });
         collected
@@ -124,7 +137,7 @@ mod tests {
     #[test]
     fn a_visitor_is_collected_while_it_is_connected_and_once_more() {
         let all = Handshakes::default();
-        let connect = |certificate: u8, remote| all.accepted(&[vec![certificate].into()], &[], remote);
+        let connect = |certificate: u8, remote| all.accepted(&[vec![certificate].into()], &[], None, remote);
         let counts = || all.collect().visits.iter().map(|visit| visit.open).collect::<Vec<_>>();
         let open = [connect(1, "a:1"), connect(1, "a:2")];
         drop(connect(2, "a:3"));
