@@ -70,11 +70,13 @@ pub fn versions() -> impl Iterator<Item = &'static str> {
     tables::OLDER_RELEASES.lines().chain(tables::RELEASE.lines())
 }
 
-/// Reads `1.35`, `1.35.2` and `v1.35.2`. Returns the minor and the patch number.
+/// Reads `1.35`, `1.35.2`, `v1.35.2`, and a distribution's `v1.35.2+k3s1` or `v1.35.2-gke.100`. Returns the minor and the patch number.
 fn numbers(version: &str) -> Option<(u32, Option<u32>)> {
     let rest = version.strip_prefix('v').unwrap_or(version).strip_prefix("1.")?;
     match rest.split_once('.') {
-        Some((minor, patch)) => Some((minor.parse().ok()?, Some(patch.parse().ok()?))),
+        Some((minor, rest)) => {
+            Some((minor.parse().ok()?, Some(rest.split(['+', '-']).next()?.parse().ok()?)))
+        }
         None => Some((rest.parse().ok()?, None)),
     }
 }
@@ -254,7 +256,10 @@ mod tests {
         assert_eq!(Release::of("1.34").unwrap().version(), "v1.34.3");
         assert_eq!(Release::of("v1.35.0").unwrap().page()["gitVersion"], "v1.35.0+mainstay");
         assert_eq!(Release::of("1.37").unwrap(), Release::default());
-        for wrong in ["1.33", "1.38", "2.34", "34", "1.34.x", ""] {
+        for of_distribution in ["v1.34.2+k3s1", "v1.34.2-gke.100", "v1.34.2+mainstay"] {
+            assert_eq!(Release::of(of_distribution).unwrap().version(), "v1.34.2");
+        }
+        for wrong in ["1.33", "1.38", "2.34", "34", "1.34.x", "1.34.+k3s1", "1.34+k3s1", ""] {
             assert!(Release::of(wrong).unwrap_err().contains("1.34, 1.35, 1.36, 1.37"), "{wrong}");
         }
     }
