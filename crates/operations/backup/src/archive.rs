@@ -402,7 +402,7 @@ mod tests {
         assert!(archive.pruning(Retention::default(), Time(0)).unwrap().names().is_empty());
         archive =
             archive.with_unread(Some(&ReadFailure { reason: "the disk is gone".to_owned(), obstacle: None }));
-        archive.accepting_loss().unwrap_err();
+        archive.accepting_loss(&crate::Coverage::unknown(String::new(), Time(0))).unwrap_err();
         let error = archive.pruning(Retention::default(), Time(0)).unwrap_err().to_string();
         assert!(error.ends_with("nothing is removed: the disk is gone"), "{error}");
     }

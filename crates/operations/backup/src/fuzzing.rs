@@ -123,7 +123,7 @@ pub fn listing(text: &str) {
     }
     let _ = (
         archive.pruning(Retention { points: Some(1000), ..Retention::default() }, now),
-        archive.accepting_loss(),
+        archive.accepting_loss(&coverage),
     );
     for line in text.lines() {
         let _ = (Time::parse(line, now), Retention::parse(line), crate::Schedule::parse(line));

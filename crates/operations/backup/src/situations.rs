@@ -352,7 +352,7 @@ fn a_loss_stays_until_it_returns_or_is_accepted_or_retention_passes_it() {
 
     let mut accepted = vanished();
     let archive = Archive::read(&accepted.writers.target()).unwrap();
-    archive.prune(&archive.accepting_loss().unwrap()).unwrap();
+    archive.prune(&archive.accepting_loss(&accepted.inspect(&accepted.writers, false)).unwrap()).unwrap();
     accepted.happen(Situation::Calm);
     assert_eq!(accepted.verdict_of_cluster(), Verdict::Current);
 

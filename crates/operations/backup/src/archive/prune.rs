@@ -48,14 +48,12 @@ impl Archive {
     ///
     /// # Errors
     /// `Target` if an object could not be read, because it may be intact.
-    pub fn accepting_loss(&self) -> Result<Pruning> {
+    pub fn accepting_loss(&self, coverage: &crate::Coverage) -> Result<Pruning> {
         self.refuse_after(self.listing.unread.as_ref())?;
-        Ok(self.catalogue.accepting_loss())
-    }
-
-    /// Adds the lost changes of users, which only an inspection finds, to [`Archive::accepting_loss`].
-    pub fn accept_lost_users(&self, coverage: &crate::Coverage, pruning: &mut Pruning) {
-        self.catalogue.accept_lost_users(&coverage.after_lost_users, pruning);
+        let mut pruning = self.catalogue.accepting_loss();
+        // Only an inspection finds lost changes of users.
+        self.catalogue.accept_lost_users(&coverage.after_lost_users, &mut pruning);
+        Ok(pruning)
     }
 
     fn refuse_after(&self, failure: Option<&ReadFailure>) -> Result<()> {

@@ -129,6 +129,11 @@ fn dir_flag(context: &Context) -> String {
     }
 }
 
+/// The advice to run `cert sync` on this directory.
+fn sync_command(context: &Context) -> String {
+    ["`", "mainstay cert sync", &dir_flag(context), "`"].concat()
+}
+
 /// Signs a certificate for a new key and writes both.
 fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair, Facts)> {
     let folder = folder(context);

@@ -157,8 +157,7 @@ fn accepting_loss(target: &Target, Inspection { coverage, archive }: Inspection)
         Failed::new(format!("cannot accept the loss while {}", coverage.summary().headline))
             .next("take a full backup first")
     })?;
-    let mut pruning = archive.accepting_loss()?;
-    archive.accept_lost_users(&coverage, &mut pruning);
+    let pruning = archive.accepting_loss(&coverage)?;
     let lost = coverage.gaps.iter().filter(|gap| gap.is_lost).map(Gap::text);
     let lost = lost.chain(coverage.lost_users()).map(|text| format!("\n  {text}"));
     let names = pruning.names();

@@ -17,11 +17,11 @@ use self::evidence::Evidence;
 use super::{
     AUTHORITY, DAY, HEADS,
     authority::{Authority, own},
-    dir_flag, end, folder,
+    end, folder,
     folder::Folder,
     ledger::{self, Issued},
     lists::{self, Stored},
-    now, read_back, row,
+    now, read_back, row, sync_command,
 };
 use crate::{
     change::Goal,
@@ -107,7 +107,7 @@ async fn check_revocations(context: &Context, client: &Client, authority: &Autho
     for name in revoked.iter().map(|one| &one.name).collect::<BTreeSet<_>>() {
         goal.left(
             format!("only the old authority has revoked {name}, whose new certificate works once that is not trusted"),
-            ["`", "mainstay cert sync", &dir_flag(context), "`, then the same command"].concat(),
+            format!("{}, then the same command", sync_command(context)),
         );
     }
 }

@@ -17,13 +17,12 @@ use crate::{
     change::Goal,
     commands::cert::{
         authority::Authority,
-        dir_flag,
         folder::Folder,
         ledger::{self, Issued},
         lists::{REVOKED, Stored},
         members::{self, Answer, Member},
         probe::Probe,
-        rotate,
+        rotate, sync_command,
     },
     context::Context,
     fail::{Done, Failed},
@@ -121,7 +120,7 @@ impl<'a> Cluster<'a> {
         if list.entries.is_empty() {
             return;
         }
-        let sync = ["`", "mainstay cert sync", &dir_flag(context), "`"].concat();
+        let sync = sync_command(context);
         let copy = format!("copy {} to", shell_path(&folder.revocations()));
         if let Err(failed) = self.stored.replace(&self.client, list).await {
             let what = format!("the list is not stored in the cluster: {}", failed.what);
