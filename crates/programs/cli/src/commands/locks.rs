@@ -137,6 +137,7 @@ async fn execute(
     };
     // Another thread owns the child and waits for it. The process id stays valid until that thread returns.
     let id = Pid::from_child(&child);
+    let _watchdog = ending::Watchdog::of(id);
     let mut waited = tokio::task::spawn_blocking(move || child.wait());
     let mut lost = std::pin::pin!(lost);
     let status = loop {

@@ -5,7 +5,8 @@
 
 use std::{
     io,
-    process::ExitStatus,
+    os::unix::process::CommandExt,
+    process::{Child, Command, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
@@ -22,6 +23,28 @@ use crate::output;
 const GRACE: Duration = Duration::from_secs(5);
 /// Interval between checks for exited processes.
 const MOMENT: Duration = Duration::from_millis(20);
+
+/// Terminates a command if this process is killed, after which nothing renews the lock. It is a shell that waits for the
+/// end of its input.
+pub(super) struct Watchdog(Child);
+
+impl Watchdog {
+    /// `None` on a system without a shell.
+    pub(super) fn of(command: Pid) -> Option<Watchdog> {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", r#"read -r line; kill -TERM "$0""#]).arg(command.as_raw_nonzero().to_string());
+        // In a group of its own, no signal from the terminal ends it.
+        shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        shell.spawn().ok().map(Watchdog)
+    }
+}
+
+impl Drop for Watchdog {
+    /// The command has ended, and another process may get its id.
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
 
 /// Terminates a command that another thread is waiting for. Processes whose parents have already exited are not found.
 pub(super) async fn end(command: Pid, waited: JoinHandle<io::Result<ExitStatus>>) {
@@ -76,6 +99,22 @@ fn grow(family: &mut Vec<Process>, running: &[Process]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_watchdog_acts_only_if_it_is_abandoned() {
+        use std::os::unix::process::ExitStatusExt;
+
+        for (is_abandoned, signal) in [(true, Some(Signal::TERM.as_raw())), (false, None)] {
+            let mut command = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+            let mut watchdog = Watchdog::of(Pid::from_child(&command)).unwrap();
+            // Waiting closes the input, as the end of this process does.
+            if is_abandoned {
+                watchdog.0.wait().unwrap();
+            }
+            drop(watchdog);
+            assert_eq!(command.wait().unwrap().signal(), signal);
+        }
+    }
 
     #[test]
     fn families_are_found_by_their_parents() {
