@@ -136,6 +136,9 @@ pub fn run(words: &[String]) -> ExitCode {
         }
         _ => {}
     }
+    if let Err(failed) = time::check_quoted(words) {
+        return end(Err(failed));
+    }
     let call = match parse(words) {
         Ok(call) => call,
         Err(code) => return code,

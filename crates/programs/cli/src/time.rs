@@ -5,10 +5,12 @@ use jiff::{Span, Timestamp, ZonedDateTime, tz::TimeZone};
 
 use crate::{
     fail::{Done, Failed},
-    output,
+    flag, output,
 };
 
 const TEXT_BYTES_MAX: usize = 100;
+/// As in "1 hour 30 minutes ago".
+const WORDS_MAX: usize = 5;
 
 /// Reads a time, and says on standard error how it was understood, unless it is in the form that commands print.
 pub(crate) fn read(text: &str) -> Done<Time> {
@@ -22,6 +24,35 @@ pub(crate) fn read(text: &str) -> Done<Time> {
         output::eprint_text(&format!("{text:?} is {}\n", echo(time, &zone)));
     }
     Ok(time)
+}
+
+/// Refuses a time of several words without quotes, whose end would be taken for a key.
+pub(crate) fn check_quoted(words: &[String]) -> Done {
+    let words = words.split(|word| word == "--").next().unwrap_or_default();
+    let is_end = |word: &str| {
+        ["ago", "utc", "gmt", "am", "pm"].contains(&word.to_lowercase().as_str())
+            || word.starts_with(|c: char| c.is_ascii_digit()) && word.contains(':')
+    };
+    for (at, name) in words.iter().enumerate() {
+        if ![flag::AT, flag::BEFORE, flag::SINCE].iter().any(|flag| name.strip_prefix("--") == Some(flag.0)) {
+            continue;
+        }
+        let rest = &words[at + 1..];
+        for last in (1..rest.len().min(WORDS_MAX)).rev().filter(|last| is_end(&rest[*last])) {
+            let text = rest[..=last].join(" ");
+            if parse(&text, backup::clock(), &TimeZone::system()).is_ok() {
+                return Err(Failed::misused(format!(
+                    "the time {text:?} has several words, and needs quotes"
+                ))
+                .next(format!(
+                    "{name} {}; or, if {:?} is a key, -- before it",
+                    output::quoted(&text),
+                    rest[last]
+                )));
+            }
+        }
+    }
+    Ok(())
 }
 
 fn in_zone(time: Time, zone: &TimeZone) -> Option<ZonedDateTime> {
@@ -90,6 +121,28 @@ mod tests {
     fn at_noon_in(zone: &str, text: &str) -> Result<String, String> {
         let now = Time::parse("2027-01-03T12:00:00Z", Time(0)).unwrap();
         parse(text, now, &TimeZone::posix(zone).unwrap()).map(|time| time.to_string())
+    }
+
+    #[test]
+    fn the_end_of_a_time_is_no_key() {
+        let check = |line: &str| check_quoted(&Vec::from_iter(line.split(' ').map(str::to_owned)));
+        for line in [
+            "undo --at 4s ago --yes",
+            "get k --at yesterday 14:00",
+            "history --since 2 hours ago",
+            "undo --before 2020-01-04 06:13:49 UTC k",
+        ] {
+            assert!(check(line).unwrap_err().text().contains("needs quotes"), "{line}");
+        }
+        for line in [
+            "get --at 4s k",
+            "get --at 4s -- ago",
+            "get ago --at 4s",
+            "get --at 4s 7:a",
+            "lock a -- x --at 4s ago",
+        ] {
+            check(line).unwrap();
+        }
     }
 
     const BERLIN: &str = "CET-1CEST,M3.5.0,M10.5.0/3";
