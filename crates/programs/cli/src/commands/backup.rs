@@ -84,6 +84,16 @@ fn target(context: &Context) -> Done<Target> {
     Ok(target.packed(packing))
 }
 
+/// For commands that would describe a mistyped directory as an empty backup.
+fn existing_target(context: &Context) -> Done<Target> {
+    let target = target(context)?;
+    if target.directory().is_some_and(|directory| directory.try_exists().is_ok_and(|exists| !exists)) {
+        return Err(Failed::new(format!("there is no directory {}", output::quoted(location(context)?)))
+            .next("check the location, and whether its disk is mounted"));
+    }
+    Ok(target)
+}
+
 /// The history that `--side` chooses.
 fn side(context: &Context) -> Done<Option<usize>> {
     if !context.flags.changed(flag::SIDE) {
@@ -121,7 +131,7 @@ fn bytes(number: u64) -> i64 {
 }
 
 pub(crate) async fn list(context: Context) -> Done {
-    let archive = Archive::read(&target(&context)?)?.without_noted_damage();
+    let archive = Archive::read(&existing_target(&context)?)?.without_noted_damage();
     let mut rows = Vec::new();
     for history in &archive.catalogue.lineages {
         let spans = history.spans();

@@ -78,7 +78,7 @@ pub(super) fn full_text(coverage: &Coverage) -> String {
 }
 
 pub(crate) async fn show(context: Context) -> Done {
-    let target = target(&context)?;
+    let target = super::existing_target(&context)?;
     if !context.arg(0).is_empty() {
         let time = crate::time::read(context.arg(0))?;
         let found = Archive::read(&target)?.without_noted_damage().find(time)?;

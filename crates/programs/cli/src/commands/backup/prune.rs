@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use backup::{Archive, Depth, Gap, Inspection, Inspector, Pruning, Retention, Target, Verdict};
 use serde_json::json;
 
-use super::{answer, side, target};
+use super::{answer, existing_target, side};
 use crate::{
     change::{Goal, Plan},
     context::Context,
@@ -37,7 +37,7 @@ struct Planned {
 }
 
 pub(crate) async fn run(context: Context) -> Done {
-    let target = target(&context)?;
+    let target = existing_target(&context)?;
     let retention = Retention::parse(context.flags.get(flag::KEEP)).map_err(Failed::misused)?;
     let planned = match (context.flags.get(flag::ACCEPT_LOSS), side(&context)?) {
         (true, Some(side)) => keeping_side(&target, side)?,
