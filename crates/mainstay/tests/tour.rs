@@ -61,7 +61,7 @@ fn the_printed_commands_work_and_deleted_keys_return_in_two_steps() {
         0,
         "1\nbetter\nann,ben\n",
     );
-    home.says("mainstay undo other/ --yes", 2, "no deletion is known");
+    home.says("mainstay undo --prefix other/ --yes", 2, "no deletion is known");
     home.says("mainstay --context demo get app/new --revision 9999", 1, "`mainstay --context=demo status`");
     home.says(
         r#"echo '{"key":"k","value":"v"}' | mainstay kv import --dry-run -o json"#,
@@ -85,15 +85,19 @@ fn what_history_prints_can_be_undone_after_a_compaction() {
     home.says("mainstay compact -y", 0, "");
     let line = home.says("mainstay history app/users --since 1h 2> /dev/null | grep ^deleted", 0, "Z");
     let (revision, time) = line.trim().split_once("at revision ").unwrap().1.split_once(", ").unwrap();
-    home.says("mainstay undo app/ --no-backup -y", 2, "compacted");
-    home.says(&format!("mainstay undo app/ --rev {revision} -y"), 0, &format!("use --before {revision}"));
-    home.says(&format!("mainstay undo app/ --before {revision} --dry-run"), 0, "3 to bring back");
+    home.says("mainstay undo --prefix app/ --no-backup -y", 2, "compacted");
+    home.says(
+        &format!("mainstay undo --prefix app/ --rev {revision} -y"),
+        0,
+        &format!("use --before {revision}"),
+    );
+    home.says(&format!("mainstay undo --prefix app/ --before {revision} --dry-run"), 0, "3 to bring back");
     // After a stall of the backup's writer, the time is only an upper bound.
     if !time.starts_with("before") {
-        home.says(&format!("mainstay undo app/ --before {time} --dry-run"), 0, "3 to bring back");
+        home.says(&format!("mainstay undo --prefix app/ --before {time} --dry-run"), 0, "3 to bring back");
     }
     home.says(&format!("mainstay get app/users --revision $(({revision} - 1))"), 0, "ann,ben");
-    home.says("mainstay undo app/ -y", 0, "3 keys brought back");
+    home.says("mainstay undo --prefix app/ -y", 0, "3 keys brought back");
 
     let users = "for line in 'user add root:r' 'user grant-role root root' 'user add ann:secret' 'role add app' \
                  'role grant-permission app readwrite --prefix app/' 'user grant-role ann app' 'auth enable'; \
@@ -106,5 +110,21 @@ fn what_history_prints_can_be_undone_after_a_compaction() {
     );
     let refusal = home.says("mainstay backup show", 2, "only to users who may read every key");
     assert!(!refusal.contains("/backup"));
-    home.says("mainstay etcdctl del app/users && mainstay undo app/ -y", 0, "1 key brought back");
+    home.says("mainstay etcdctl del app/users && mainstay undo app/users -y", 0, "1 key brought back");
+}
+
+#[test]
+fn the_advice_for_a_missing_key_brings_back_that_key_alone() {
+    let (_demo, home) = demo();
+    home.says("for key in u/1 u/10 u/11; do mainstay put $key old; done", 0, "");
+    home.says("mainstay del u/1 -y && mainstay put u/10 new && mainstay del --prefix u/1 -y", 0, "");
+    for (asking, code) in [("get", 1), ("history", 0)] {
+        let advice = home.says(&format!("mainstay {asking} u/1"), code, "mainstay undo u/1\n");
+        assert!(!advice.contains("undo --prefix"), "{advice}");
+    }
+    home.says("mainstay undo u/1 -y", 0, "1 key brought back");
+    home.says("mainstay get u/1 && mainstay get u/10", 1, "old\n");
+    home.says("mainstay undo u/1 -y", 0, "Nothing to undo");
+    home.says("mainstay undo u/ -y", 2, "--prefix u/, for all keys");
+    home.says("mainstay undo u/ --revision 2 -y", 1, "--prefix u/, for all keys");
 }

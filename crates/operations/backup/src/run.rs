@@ -8,7 +8,7 @@ mod lock;
 mod memory;
 mod monitor;
 mod obstacles;
-mod owner;
+pub(crate) mod owner;
 mod resume;
 mod rival;
 mod store;

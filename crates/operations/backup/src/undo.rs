@@ -53,6 +53,8 @@ pub struct Undo {
     pub until: Until,
     /// Only keys with one of these prefixes are compared.
     pub prefixes: Vec<Vec<u8>>,
+    /// Whether the only prefix is a whole key, so that longer keys are not compared.
+    pub is_one_key: bool,
     /// Only these kinds of differences are listed.
     pub actions: Vec<Action>,
     /// Whether to write the keys that are otherwise [`Outcome::LeaseExpired`] or [`Outcome::Leased`].
@@ -207,11 +209,20 @@ impl Undo {
     }
 
     fn ranges(&self) -> Vec<KeyRange> {
-        self.disjoint_prefixes().into_iter().map(range_of).collect()
+        self.disjoint_prefixes().into_iter().map(|prefix| self.range(prefix)).collect()
+    }
+
+    fn range(&self, prefix: &[u8]) -> KeyRange {
+        if self.is_one_key {
+            KeyRange::new(prefix.to_vec(), compare::after(prefix))
+        } else {
+            range_of(prefix)
+        }
     }
 
     fn journal(&self, private: &Private, live: &pb::ResponseHeader) -> PathBuf {
         let name = match self.disjoint_prefixes()[..] {
+            [only] if self.is_one_key => compare::after(only).to_vec(),
             [only] => only.to_vec(),
             ref several => format!("{several:?}").into_bytes(),
         };
@@ -238,8 +249,8 @@ impl Undo {
         Journal::open(self.journal(&Private::open()?, &self.header(client).await?))
     }
 
-    /// The differences of an unfinished undo, as they were confirmed. Only the fields `source`, `prefixes` and `key` are
-    /// used.
+    /// The differences of an unfinished undo, as they were confirmed. Only the fields `source`, `prefixes`, `is_one_key` and
+    /// `key` are used.
     ///
     /// # Errors
     /// `Misused` if there is no unfinished undo; the errors of a restore; `Cluster`.

@@ -38,8 +38,11 @@ export function commands(...rows) {
   }));
 }
 
-/** How to find deleted keys, and get them back. @param {Bytes} prefix */
-export function ifDeleted(prefix) {
-  const word = argument(prefix);
-  return word !== null && commands(['If it was deleted, see when', `mainstay history --prefix ${word}`], ['Bring it back', `mainstay undo ${word}`]);
+/** How to find deleted keys, and get them back. @param {Bytes} key @param {boolean} isPrefix */
+export function ifDeleted(key, isPrefix) {
+  const word = argument(key);
+  if (word === null) return false;
+  const keys = isPrefix ? `--prefix ${word}` : word;
+  // The flag of undo takes the prefix as its value.
+  return commands(['If it was deleted, see when', `mainstay history ${keys}`], ['Bring it back', `mainstay undo ${keys.replace(/^--prefix -- /, '--prefix=')}`]);
 }

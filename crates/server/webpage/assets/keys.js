@@ -225,7 +225,7 @@ async function openKey(detail, key, signal) {
   const title = h('h2', { class: 'key-title', tabindex: -1 }, keyText(key));
   const pair = await get(key, { keysOnly: true }, signal);
   if (!pair) {
-    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never existed.'), key !== '' && ifDeleted(key));
+    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never existed.'), key !== '' && ifDeleted(key, false));
     return;
   }
   const value = h('section', { 'aria-label': 'Value' });

@@ -92,7 +92,7 @@ export async function search(place, text, signal) {
     put(list, ...matches.map((key) => h('li', {}, h('a', { class: 'leaf', href: `#/keys/${toLink(key)}` }, keyText(key)))));
     const count = list.childElementCount;
     show(said, count === 0 ? 'No key contains ' : `${counted(count, 'key contains', 'keys contain')} `, keyText(text), isDone ? '.' : `, among the first ${counted(searched, 'key')}.`);
-    show(more, isDone && count === 0 && ifDeleted(text), !isDone && h('button', { type: 'button', click: () => grow().catch((error) => show(more, trouble(error))) }, 'Search further'));
+    show(more, isDone && count === 0 && ifDeleted(text, true), !isDone && h('button', { type: 'button', click: () => grow().catch((error) => show(more, trouble(error))) }, 'Search further'));
   };
   await grow();
 }

@@ -462,6 +462,29 @@ func TestUndoRefusals(t *testing.T) {
 	empty := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	empty.target = u.target
 	empty.refuses(2, "another cluster", revision, "--yes")
+	empty.target = t.TempDir()
+	empty.backUp()
+	empty.target = u.target
+	empty.fill(10, 1, "v")
+	empty.refuses(2, "but not its past", revision, "--yes")
+	empty.compact()
+	empty.refuses(2, "but not its past", revision, "--yes")
+
+	// The cluster's own backup stays its own when a deletion has taken the owner's key.
+	u.delete("\x00", "\x00")
+	equal(t, u.undo(0, revision, "--dry-run").Pending, 2)
+	u.compact()
+	equal(t, u.undo(0, revision, "--yes").Written, 2)
+}
+
+func TestAMistypedDirectoryIsNoEmptyBackup(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"show", "list", "prune"} {
+		_, stderr, err := try(t, "backup", command, "--to", t.TempDir()+"/bakup")
+		if err == nil || !strings.Contains(stderr, "there is no directory") {
+			t.Errorf("%s: %v: %s", command, err, stderr)
+		}
+	}
 }
 
 // TestUndoMany restores UNDO_KEYS keys of 1 KiB, and reports time and memory.

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// Prefix of the keys that allow a cluster to write to targets.
-const KEYS: &str = "mainstay/backup/owner/";
+pub(crate) const KEYS: &str = "mainstay/backup/owner/";
 /// An operator creates this file to give a target to the next cluster that starts a backup.
 const FREE: &str = "owner/free";
 /// The number of deltas before which a deleted key is looked for in the cluster's history.
@@ -41,7 +41,7 @@ pub(super) struct Claim {
     secret: Option<Bytes>,
 }
 
-fn key(owner: &Owner) -> String {
+pub(crate) fn key(owner: &Owner) -> String {
     format!("{KEYS}{}", owner.key)
 }
 
@@ -208,7 +208,7 @@ fn check_free(archive: &Archive, at: Now) -> Result<()> {
 }
 
 /// The owner of a target, if there is one.
-fn read(target: &Target) -> Result<Option<Owner>> {
+pub(crate) fn read(target: &Target) -> Result<Option<Owner>> {
     match document(target, &Name::Owner) {
         Err(Error::Gone { .. }) => Ok(None),
         known => known.map(Some),

@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use client::{Client, Reason};
 use keyspace::Own;
-use proto::etcdserverpb as pb;
+use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use tokio::time::{Instant, sleep};
+use types::KeyRange;
 
 use super::range_of;
 use crate::{
-    Archive, Target, Time, Until,
+    Archive, Full, History, Target, Time, Until,
     error::{Error, Result},
     history::{self, Event, Since},
     past::{Progress, Source, State, blocking, no_times},
     restore::RAISED_BY,
+    run::owner,
 };
 
 /// How long a backup is waited for. One in a bucket is up to ten seconds behind.
@@ -81,6 +83,35 @@ fn foreign(target: &Target, why: &str) -> Error {
     ))
 }
 
+/// Whether a cluster only shares its id with the one that wrote `history`, as all do that have the same addresses. It
+/// then lacks the owner's key, and has not merely lost it in a deletion. `false` where that cannot be seen.
+async fn is_namesake(client: &Client, target: &Target, history: &History) -> Result<bool> {
+    let target = target.clone();
+    // The undo itself does not need this document, so its damage must not stop it.
+    let owner = blocking(move || owner::read(&target), &|| {}).await.unwrap_or_default();
+    let Some(owner) = owner.filter(|owner| owner.cluster == format!("{:x}", history.lineage.cluster.0))
+    else {
+        return Ok(false);
+    };
+    let KeyRange { key, end: range_end } = range_of(owner::KEYS.as_bytes());
+    let now = pb::RangeRequest { key, range_end, keys_only: true, ..Default::default() };
+    let has_key = |pairs: &[KeyValue]| pairs.iter().any(|pair| pair.key == owner::key(&owner));
+    let keys = match client.range(now.clone()).await {
+        Err(error) if error.reason() == Some(Reason::PermissionDenied) => return Ok(false),
+        read => read?.kvs,
+    };
+    let full = history.fulls.last().filter(|full| full.time() >= owner.time && !has_key(&keys));
+    let Some(revision) = full.map(Full::revision) else { return Ok(false) };
+    match client.range(pb::RangeRequest { revision, ..now }).await {
+        // A deletion would also have taken the keys of other locations.
+        Err(error) if error.reason() == Some(Reason::Compacted) => {
+            Ok(keys.iter().any(|pair| Some(pair.create_revision) <= history.newest()))
+        }
+        Err(error) if error.reason() == Some(Reason::FutureRevision) => Ok(true),
+        read => Ok(!has_key(&read?.kvs)),
+    }
+}
+
 impl Source {
     /// Like [`Source::state`], for a state that is to be written into a cluster. If a time is asked for that the backup
     /// has not reached, it is waited for.
@@ -92,7 +123,7 @@ impl Source {
         live: Live<'_>,
         may_be_foreign: bool,
         until: Until,
-        ranges: Vec<types::KeyRange>,
+        ranges: Vec<KeyRange>,
         report: &dyn Fn(Progress),
     ) -> Result<State> {
         if !may_be_foreign {
@@ -131,7 +162,11 @@ impl Source {
         };
         let header = live.header().await?;
         let lineages = list(target, report).await?.catalogue.lineages;
-        let is_writer = lineages.iter().any(|history| history.lineage.cluster.0 == header.cluster_id);
+        let written = lineages.iter().rfind(|history| history.lineage.cluster.0 == header.cluster_id);
+        let is_writer = match written {
+            Some(history) => !is_namesake(live.client, target, history).await?,
+            None => false,
+        };
         // A restored cluster has a new id, and the backup knows it only after the next full backup. Among the backup's
         // own keys is a random secret. Other keys may be equal by chance, so they count only after raised revisions.
         if lineages.is_empty()
@@ -140,6 +175,9 @@ impl Source {
             || header.revision >= RAISED_BY && self.shares_a_row(live, report).await?
         {
             return Ok(());
+        }
+        if written.is_some() {
+            return Err(foreign(target, "its writer had this cluster's id, but not its past"));
         }
         let hint = if header.revision >= RAISED_BY { ", unless that was just restored from it" } else { "" };
         Err(foreign(target, &format!("it has nothing from the cluster {:x}{hint}", header.cluster_id)))

@@ -48,7 +48,7 @@ pub(super) async fn compare(
     count: &mut dyn FnMut(u64),
 ) -> Result<BTreeSet<Own>> {
     let mut left_out = BTreeSet::new();
-    let KeyRange { key: first, end } = range_of(prefix);
+    let KeyRange { key: first, end } = undo.range(prefix);
     let mut leases = Leases { client, known: BTreeMap::new() };
     // Read for the first key that needs it.
     let mut mistakes = None;

@@ -51,7 +51,13 @@ pub(crate) async fn run(context: Context) -> Done {
         && context.args.len() == 1
         && !context.flags.changed(flag::FROM)
     {
-        let undo = context.suggest(&format!("mainstay undo --prefix {}", output::quoted(context.arg(0))));
+        let key = output::quoted(context.arg(0));
+        let undo = context.suggest(&match (span.is_one(), key.starts_with('-')) {
+            (true, false) => format!("mainstay undo {key}"),
+            (true, true) => format!("mainstay undo -- {key}"),
+            (false, false) => format!("mainstay undo --prefix {key}"),
+            (false, true) => format!("mainstay undo --prefix={key}"),
+        });
         output::eprint_text(&format!("to bring deleted keys back: {undo}\n"));
     }
     Ok(())

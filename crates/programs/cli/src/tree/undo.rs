@@ -13,15 +13,15 @@ pub(super) const ASSUME_READABLE: Flag = flag::ASSUME_READABLE.help("write objec
 
 pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
-    usage: "[[--prefix] PREFIX]",
+    usage: "[KEY | --prefix PREFIX]",
     short: "Roll keys, or a namespace of Kubernetes, back to an earlier time",
-    long: "Without a time or a revision, list the last deletions and large changes below a prefix, and offer to bring back what \
+    long: "Without a time or a revision, list the last deletions and large changes of a key or below a prefix, and offer to bring back what \
            the newest deletion took. That deletes and overwrites nothing.\n\nOtherwise compare the keys below the prefix with an earlier state, show what differs, ask for confirmation, and write \
            that state into the running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4. \
            Nothing is written without room under the limits and the quota, and no object that the API server may be unable to read. \
            The state comes from the cluster's history or its own backup, or from --from. With --namespace, the objects of a namespace of Kubernetes \
            are written in an order that its controllers accept; without a time, as they were just before the deletion.",
-    example: "  mainstay undo --prefix app/\n  mainstay undo --prefix app/ --before 4712\n  mainstay undo --prefix app/ --at \"yesterday 14:00\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
+    example: "  mainstay undo app/orders\n  mainstay undo --prefix app/\n  mainstay undo --prefix app/ --before 4712\n  mainstay undo --prefix app/ --at \"yesterday 14:00\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
     group: BACKUPS,
     flags: &[
         flag::FROM.help("where the backup is: a directory, the URL of a bucket, or a snapshot file; the cluster's history and its own backup by default"),

@@ -151,12 +151,18 @@ fn checked_plan(summary: String, findings: &Findings, room: &Verdict) -> Plan {
     plan
 }
 
+/// As in `get`, an argument is a key. [`moment::settle`] makes it the only prefix.
+fn is_one_key(context: &Context) -> bool {
+    !context.args.is_empty()
+}
+
 /// The prefixes, if the flags agree with each other.
 fn prefixes(context: &Context) -> Done<Vec<Vec<u8>>> {
     let flags = &context.flags;
     if !flags.changed(flag::PREFIX) {
-        return Err(Failed::misused("--prefix is missing")
-            .next("--prefix app/, or --prefix '' for all keys; or --namespace NAME for Kubernetes"));
+        return Err(Failed::misused("--prefix is missing").next(
+            "--prefix app/, --prefix '' for all keys, or one key; or --namespace NAME for Kubernetes",
+        ));
     }
     if flags.changed(flag::RESOURCE) {
         return Err(Failed::misused("--resource needs --namespace"));
@@ -181,6 +187,7 @@ fn settings(context: &Context) -> Done<Undo> {
     let flags = &context.flags;
     Ok(Undo {
         prefixes: prefixes(context)?,
+        is_one_key: is_one_key(context),
         source: past::source(context)?,
         until: until(context)?,
         actions: actions(context)?,
@@ -266,6 +273,7 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
         listing::preview(&changes, &totals)?;
     }
     if changes.iter().next().is_none() && !flags.get(flag::RESUME) {
+        moment::check_key_exists(context, &client).await?;
         output::eprint_text(&moment::why_nothing(context, changes.revision));
     }
     let plan = checked_plan(summary.clone(), &findings, &room).asks_if(is_question);

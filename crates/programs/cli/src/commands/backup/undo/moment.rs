@@ -4,12 +4,14 @@ use backup::{
     Time,
     history::{Event, Since, When},
 };
+use client::Client;
 use keyspace::Own;
+use proto::etcdserverpb as pb;
 
 use super::{
     actions,
     incidents::{Finder, Incident},
-    listing, prefixes, settings,
+    is_one_key, listing, prefixes, settings,
 };
 use crate::{
     commands::{backup::own, history::Timeline},
@@ -25,12 +27,12 @@ use crate::{
 const RECENT: u64 = 3_600_000;
 
 pub(super) async fn settle(mut context: Context) -> Done<Context> {
-    if let Some(prefix) = context.args.pop() {
+    if let Some(key) = context.args.first().cloned() {
         if context.flags.changed(flag::PREFIX) {
-            return Err(Failed::misused(format!("unexpected extra argument {prefix:?}"))
+            return Err(Failed::misused(format!("unexpected extra argument {key:?}"))
                 .next("--prefix before each prefix"));
         }
-        context.set(flag::KEY_PREFIXES, &prefix)?;
+        context.set(flag::KEY_PREFIXES, &key)?;
     }
     actions(&context)?;
     let flags = &context.flags;
@@ -59,6 +61,28 @@ pub(super) async fn settle(mut context: Context) -> Done<Context> {
     own::if_compacted(own::if_implied(context).await?, &key, revision).await
 }
 
+fn span(is_one_key: bool, prefix: &[u8]) -> Span {
+    if is_one_key { Span { key: prefix.to_vec(), end: Vec::new() } } else { Span::below(prefix.to_vec()) }
+}
+
+/// The advice for an argument that may have been meant as a prefix.
+fn as_prefix(context: &Context) -> String {
+    format!("--prefix {}, for all keys that begin with it", quoted(context.arg(0)))
+}
+
+/// An undo of one key has nothing to do if that key never existed, which is not what its user has meant.
+pub(super) async fn check_key_exists(context: &Context, client: &Client) -> Done {
+    if !is_one_key(context) {
+        return Ok(());
+    }
+    let request = pb::RangeRequest { count_only: true, ..span(true, &context.bytes(0)).request() };
+    if client.range(request).await?.count > 0 {
+        return Ok(());
+    }
+    Err(Failed::new(format!("there is no key {:?}, and nothing to bring back", shown(&context.bytes(0))))
+        .next(format!("another moment; or {}", as_prefix(context))))
+}
+
 async fn resumed(context: Context) -> Done<Context> {
     if context.flags.changed(flag::FROM)
         || !settings(&context)?.resumes_from_backup(&context.connect().await?).await?
@@ -82,6 +106,7 @@ async fn before(context: &mut Context, prefixes: &[Vec<u8>]) -> Done {
     let mut found: Option<(i64, When)> = None;
     let mut lineages = std::collections::BTreeSet::new();
     for prefix in prefixes {
+        let span = span(is_one_key(context), prefix);
         let mut note = |event| {
             match event {
                 Event::Lineage(name) => drop(lineages.insert(name)),
@@ -94,9 +119,7 @@ async fn before(context: &mut Context, prefixes: &[Vec<u8>]) -> Done {
             }
             Ok(())
         };
-        timeline
-            .read(&Span::below(prefix.clone()), Since::Time(Time(time.0.saturating_sub(1000))), &mut note)
-            .await?;
+        timeline.read(&span, Since::Time(Time(time.0.saturating_sub(1000))), &mut note).await?;
     }
     match found {
         Some((revision, When::At(_))) if lineages.len() == 1 => {
@@ -117,9 +140,10 @@ async fn before_last_deletion(context: &mut Context, prefixes: &[Vec<u8>]) -> Do
     } else {
         Since::Ever
     };
-    let (mut found, mut unknown_until) = search(&mut timeline, prefixes, since).await?;
+    let is_key = is_one_key(context);
+    let (mut found, mut unknown_until) = search(&mut timeline, prefixes, is_key, since).await?;
     if timeline.has_times() && !found.iter().any(|incident| incident.is_deletion) {
-        (found, unknown_until) = search(&mut timeline, prefixes, Since::Ever).await?;
+        (found, unknown_until) = search(&mut timeline, prefixes, is_key, Since::Ever).await?;
     }
     output::eprint_text(&table_of(&found));
     let mut deletions = found.iter().filter(|incident| incident.is_deletion);
@@ -130,8 +154,13 @@ async fn before_last_deletion(context: &mut Context, prefixes: &[Vec<u8>]) -> Do
                 (format!("; revisions up to {last} are compacted"), "--from with a backup that has them; or ")
             }
         };
-        return Err(Failed::misused(format!("no deletion is known below this prefix (keys with a lease do not count){what}"))
-            .next(format!("{next}--before REVISION or --at TIME, to undo changes. `mainstay history --prefix PREFIX` shows them")));
+        let (place, wider) = if is_key {
+            ("of this key", format!("{}; or ", as_prefix(context)))
+        } else {
+            ("below this prefix", String::new())
+        };
+        return Err(Failed::misused(format!("no deletion is known {place} (keys with a lease do not count){what}"))
+            .next(format!("{wider}{next}--before REVISION or --at TIME, to undo changes. `mainstay history --prefix PREFIX` shows them")));
     };
     if unknown_until > newest.last {
         return Err(Failed::new(format!("not done: revisions up to {unknown_until} are compacted and not in the backup, so a later deletion may be missing"))
@@ -160,7 +189,12 @@ async fn before_last_deletion(context: &mut Context, prefixes: &[Vec<u8>]) -> Do
 }
 
 /// The incidents, the newest first, and the last revision whose changes are not known.
-async fn search(timeline: &mut Timeline, prefixes: &[Vec<u8>], since: Since) -> Done<(Vec<Incident>, i64)> {
+async fn search(
+    timeline: &mut Timeline,
+    prefixes: &[Vec<u8>],
+    is_one_key: bool,
+    since: Since,
+) -> Done<(Vec<Incident>, i64)> {
     let mut found: Vec<Incident> = Vec::new();
     let mut unknown_until = 0;
     let mut prefixes = prefixes.to_vec();
@@ -174,7 +208,7 @@ async fn search(timeline: &mut Timeline, prefixes: &[Vec<u8>], since: Since) -> 
             }
             Ok(())
         };
-        timeline.read(&Span::below(prefix.clone()), since, &mut hear).await?;
+        timeline.read(&span(is_one_key, &prefix), since, &mut hear).await?;
         unknown_until = unknown_until.max(finder.gap.map_or(0, |(_, last)| last));
         for incident in finder.finish() {
             let id = |one: &Incident| (one.first, one.last, one.is_deletion);
@@ -241,7 +275,10 @@ pub(super) fn why_nothing(context: &Context, revision: i64) -> String {
     };
     let scope =
         if flags.changed(flag::ONLY) { format!(", as far as {kinds} keys go") } else { String::new() };
-    format!(
-        "Nothing to undo: the keys below this prefix are as they were at revision {revision}{scope}.{hint}\n"
-    )
+    let same = if is_one_key(context) {
+        "this key is as it was"
+    } else {
+        "the keys below this prefix are as they were"
+    };
+    format!("Nothing to undo: {same} at revision {revision}{scope}.{hint}\n")
 }
