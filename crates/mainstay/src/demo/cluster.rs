@@ -61,7 +61,8 @@ async fn show(plan: &Plan) -> Result<()> {
     let client = Client::open(&settings).await?;
     wait_for_leader(&client).await?;
     if plan.has_tls {
-        say(format_args!("{} members serve {}", plan.members, cluster.urls().join(" ")))?;
+        let serve = if plan.members == 1 { "member serves" } else { "members serve" };
+        say(format_args!("{} {serve} {}", plan.members, cluster.urls().join(" ")))?;
         say(format_args!("see them at {}", cluster.pages().join(" ")))?;
     } else {
         say(format_args!("a member serves {} from {}", cluster.urls().concat(), scratch.0.display()))?;
