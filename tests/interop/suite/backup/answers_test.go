@@ -262,6 +262,9 @@ func (b *bench) ask(t *testing.T, command string) (report, bool) {
 func (b *bench) show(t *testing.T) report {
 	t.Helper()
 	stdout, stderr, err := try(t, "backup", "show", "--from", b.target, "-o", "json")
+	if _, absent := os.Stat(b.target); errors.Is(absent, os.ErrNotExist) && err != nil && strings.Contains(stderr, "there is no directory") {
+		return report{Verdict: "empty"}
+	}
 	if err != nil {
 		return report{Verdict: "unknown"}
 	}

@@ -68,7 +68,7 @@ var raiseCommand = regexp.MustCompile(`as root: mainstay (quota set .*)`)
 // TestUndoNeedsRoomUnderLimits undoes a mistake that is larger than half of a tenant's limit.
 func TestUndoNeedsRoomUnderLimits(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	u := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4"}})
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	u.fill(600, 100, strings.Repeat("x", 1000))
 	undo := []string{"undo", "--prefix=app/", u.revision()}
 	u.delete("app/", "app0")
@@ -181,7 +181,7 @@ func TestUndoLeavesOwnKeys(t *testing.T) {
 // TestUndoWritesOnlyReadableObjects has the stored forms of all providers, of which only the names count.
 func TestUndoWritesOnlyReadableObjects(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	u := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4"}})
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	const secret, other = "/blue/registry/secrets/pay/login", "/blue/registry/secrets/other/login"
 	u.put("/blue/registry/namespaces/pay", object("Namespace", "pay", ""), 0)
 	kms := func(id string) string { return "k8s:enc:kms:v2:vault:\x0a\x01x\x12\x01" + id }
@@ -327,7 +327,7 @@ func TestUndoToATimeWaitsForTheBackup(t *testing.T) {
 // TestUndoAfterRestore uses a backup that does not know the restored cluster yet.
 func TestUndoAfterRestore(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	old := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4"}})
+	old := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	old.put("/registry/namespaces/shop", object("Namespace", "shop", ""), 0)
 	old.fill(3, 3, "")
 	old.addUsers(map[string]string{"app": "app/"})

@@ -417,7 +417,7 @@ func TestUndoWithLogin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		u := startUndoing(t, bin, harness.Options{TLS: tls, Metrics: true, Args: []string{"--bcrypt-cost=4"}})
+		u := startUndoing(t, bin, harness.Options{TLS: tls, Metrics: true})
 		u.fill(3, 3, "")
 		expected, revision := u.keys("app/", "app0"), u.backUp()
 		u.delete("app/", "app0")

@@ -97,7 +97,7 @@ func compare(t *testing.T, minor string, bin harness.Binary, commands []command)
 // because `endpoint status` prints it.
 func start(t *testing.T, path string, bin harness.Binary) *target {
 	t.Helper()
-	s := harness.Start(t, bin, harness.Options{Args: []string{"--bcrypt-cost=4", "--watch-progress-notify-interval=1s"}})
+	s := harness.Start(t, bin, harness.Options{Args: []string{"--watch-progress-notify-interval=1s"}})
 	c, ctx := s.Client(t), harness.Context(t, 30*time.Second)
 	for {
 		st, err := c.Maintenance.Status(ctx, &pb.StatusRequest{})

@@ -29,7 +29,7 @@ func TestMemorySettles(t *testing.T) {
 	if err != nil {
 		t.Skip("skipped: SETTLING_ROUNDS is not set")
 	}
-	s := harness.Start(t, harness.MustTarget(t), harness.Options{Args: []string{"--bcrypt-cost=4", "--auth-token-ttl=2"}})
+	s := harness.Start(t, harness.MustTarget(t), harness.Options{Args: []string{"--auth-token-ttl=2"}})
 	ctx, root := harness.Context(t, time.Hour), s.Client(t)
 	succeeded(root.Auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: "secret"}))
 	succeeded(root.Auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}))

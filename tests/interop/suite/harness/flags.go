@@ -45,6 +45,8 @@ func commandLine(bin Binary, opts Options, at ports) (string, []string, error) {
 		"--initial-cluster-token=interop",
 		"--socket-reuse-port",
 		"--log-level=info",
+		// Mainstay hashes passwords at a low priority, which takes seconds at the usual cost while other tests run.
+		"--bcrypt-cost=4",
 	)
 	if !opts.discovers {
 		args = append(args, "--initial-cluster="+member.initial)

@@ -150,7 +150,7 @@ func TestSingleRequestsNotDone(t *testing.T) {
 	t.Parallel()
 	ours := harness.MustTarget(t)
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
-		member := harness.StartCluster(t, []string{"--bcrypt-cost=4"}, bin).Members[0]
+		member := harness.StartCluster(t, nil, bin).Members[0]
 		c := tool{ours.Path, member.Addr}
 		lease := strings.TrimSpace(c.ends(t, 0, "", "lease grant 1h"))
 		c.ends(t, 0, "", "put k v --lease "+lease)

@@ -10,7 +10,7 @@ import (
 // TestReleases tells etcd from Mainstay, also for a user who has no role.
 func TestReleases(t *testing.T) {
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
-		c := tool{harness.MustTarget(t).Path, harness.Start(t, bin, harness.Options{Args: []string{"--bcrypt-cost=4"}}).Addr}
+		c := tool{harness.MustTarget(t).Path, harness.Start(t, bin, harness.Options{}).Addr}
 		release := "etcd"
 		if bin.IsMainstay() {
 			version, _, _ := c.run(t, "", "version")

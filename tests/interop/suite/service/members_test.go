@@ -126,7 +126,7 @@ func TestWriteWaitsForQuorum(t *testing.T) {
 }
 
 func TestUnreachableMemberIsTold(t *testing.T) {
-	c := three(t, "--bcrypt-cost=4")
+	c := three(t)
 	auth := c.Members[2].Client(t).Auth
 	_, err := auth.UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: "root", Password: "secret"})
 	check(t, err)
