@@ -24,15 +24,27 @@ const GRACE: Duration = Duration::from_secs(5);
 /// Interval between checks for exited processes.
 const MOMENT: Duration = Duration::from_millis(20);
 
-/// Terminates a command if this process is killed, after which nothing renews the lock. It is a shell that waits for the
-/// end of its input.
+/// Waits for the end of its input, and then terminates the process `$0` and its descendants. The children of a process are
+/// looked up before it is signalled, because they get another parent when it exits.
+const WATCHDOG: &str = r#"
+end() {
+    set -- "$1" $(grep -ls "^PPid:.$1\$" /proc/[0-9]*/status | cut -d/ -f3)
+    kill -TERM "$1"
+    shift
+    for child; do end "$child"; done
+}
+read -r line
+end "$0"
+"#;
+
+/// Terminates a command and its descendants if this process is killed, after which nothing renews the lock.
 pub(super) struct Watchdog(Child);
 
 impl Watchdog {
     /// `None` on a system without a shell.
     pub(super) fn of(command: Pid) -> Option<Watchdog> {
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", r#"read -r line; kill -TERM "$0""#]).arg(command.as_raw_nonzero().to_string());
+        shell.args(["-c", WATCHDOG]).arg(command.as_raw_nonzero().to_string());
         // In a group of its own, no signal from the terminal ends it.
         shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         shell.spawn().ok().map(Watchdog)
@@ -113,6 +125,27 @@ mod tests {
             }
             drop(watchdog);
             assert_eq!(command.wait().unwrap().signal(), signal);
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_watchdog_ends_what_the_command_has_started() {
+        use std::io::Read;
+
+        for (is_abandoned, printed) in [(true, ""), (false, "alive\n")] {
+            // A job in the background gets no input, unless it has a copy.
+            let script = "exec 3<&0; ( (echo; read -r line <&3; echo alive) & wait) & wait";
+            let mut shell = Command::new("/bin/sh");
+            shell.args(["-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped());
+            let mut command = shell.spawn().unwrap();
+            command.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+            let mut watchdog = Watchdog::of(Pid::from_child(&command)).unwrap();
+            if is_abandoned {
+                watchdog.0.wait().unwrap();
+            }
+            drop(watchdog);
+            assert_eq!(command.wait_with_output().unwrap().stdout, printed.as_bytes());
         }
     }
 
