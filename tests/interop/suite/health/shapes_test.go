@@ -2,6 +2,7 @@
 package health
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -68,9 +69,13 @@ func TestShapes(t *testing.T) {
 			c.expect(c.root, 0, "debug report.tar.gz")
 			c.check(os.WriteFile(c.path("fleet.json"), c.fleetFile(), 0o600))
 			c.expect(nil, 0, "fleet fleet.json", "1 green")
-			if out := c.expect(c.viewer, 0, "member list -o json"); strings.Contains(out, `"release": null`) != (c.httpFlag() != "") {
-				t.Errorf("the releases: %s", out)
-			}
+			// The command waits only two seconds for a member's release.
+			c.eventually(func() error {
+				if out := c.expect(c.viewer, 0, "member list -o json"); strings.Contains(out, `"release": null`) != (c.httpFlag() != "") {
+					return fmt.Errorf("the releases: %s", out)
+				}
+				return nil
+			})
 			if c.httpFlag() != "" {
 				c.expect(c.viewer, 0, "status", "unknown ·", "--http-endpoints")
 			}

@@ -174,7 +174,11 @@ func TestDivergedLeader(t *testing.T) {
 			source.path(value), m.name, m.path("data"), m.front, c.initialCluster()))
 		c.launch(m)
 	}
-	c.check(c.await(c.members[0]))
+	// Until it has published its client URL, its directory still shows from which snapshot it came.
+	first := c.members[0].client
+	c.eventually(func() error {
+		return c.says(c.root, "member list -o json --endpoints "+first, "client_urls", first+`"`)
+	})
 	_ = c.members[0].Stop(limit)
 	c.voters, c.members[0].program = "mmm", ours
 	c.restart(c.members[0])
