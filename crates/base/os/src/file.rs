@@ -186,16 +186,9 @@ pub fn try_flock(file: &File, is_shared: bool) -> io::Result<bool> {
 pub fn try_lock_description(file: &File) -> io::Result<bool> {
     #[cfg(target_os = "linux")]
     {
-        use nix::{errno::Errno, fcntl, libc};
+        use nix::errno::Errno;
 
-        let whole_file = libc::flock {
-            l_type: libc::F_WRLCK as libc::c_short,
-            l_whence: libc::SEEK_SET as libc::c_short,
-            l_start: 0,
-            l_len: 0,
-            l_pid: 0,
-        };
-        match fcntl::fcntl(file, fcntl::FcntlArg::F_OFD_SETLK(&whole_file)) {
+        match set_description_lock(file, nix::libc::F_WRLCK) {
             Ok(_) => return Ok(true),
             Err(Errno::EAGAIN | Errno::EACCES) => return Ok(false),
             // The kernel or the file system does not support OFD locks.
@@ -204,6 +197,29 @@ pub fn try_lock_description(file: &File) -> io::Result<bool> {
         }
     }
     try_flock(file, false)
+}
+
+/// Releases both kinds of locks. Closing the file does not while another thread starts a process, which has a copy of
+/// every descriptor until it executes its program.
+pub fn unlock(file: &File) {
+    // After a failure, the lock ends with the last descriptor.
+    #[cfg(target_os = "linux")]
+    let _ = set_description_lock(file, nix::libc::F_UNLCK);
+    let _ = rustix::fs::flock(file, FlockOperation::Unlock);
+}
+
+#[cfg(target_os = "linux")]
+fn set_description_lock(file: &File, kind: nix::libc::c_int) -> nix::Result<nix::libc::c_int> {
+    use nix::{fcntl, libc};
+
+    let whole_file = libc::flock {
+        l_type: kind as libc::c_short,
+        l_whence: libc::SEEK_SET as libc::c_short,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    };
+    fcntl::fcntl(file, fcntl::FcntlArg::F_OFD_SETLK(&whole_file))
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -10,7 +10,10 @@ use std::{
     io,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::Path,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Instant,
 };
 
@@ -42,7 +45,7 @@ impl Disk for RealDisk {
             }
         }
         // The standard library sets O_CLOEXEC, so that child processes do not keep locks.
-        Ok(Arc::new(RealFile { file: options.open(path)?, pace: Pace::default() }))
+        Ok(Arc::new(RealFile::new(options.open(path)?)))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -105,6 +108,21 @@ fn or_current(dir: &Path) -> &Path {
 struct RealFile {
     file: fs::File,
     pace: Pace,
+    may_be_locked: AtomicBool,
+}
+
+impl RealFile {
+    fn new(file: fs::File) -> RealFile {
+        RealFile { file, pace: Pace::default(), may_be_locked: AtomicBool::new(false) }
+    }
+}
+
+impl Drop for RealFile {
+    fn drop(&mut self) {
+        if *self.may_be_locked.get_mut() {
+            os::file::unlock(&self.file);
+        }
+    }
 }
 
 impl File for RealFile {
@@ -179,6 +197,7 @@ impl File for RealFile {
     }
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
+        self.may_be_locked.store(true, Ordering::Relaxed);
         match kind {
             LockKind::Flock => os::file::try_flock(&self.file, false),
             LockKind::SharedFlock => os::file::try_flock(&self.file, true),
@@ -315,6 +334,20 @@ mod tests {
         assert!(RealDisk.total_bytes(dir.path()).unwrap() >= free);
         let absent = RealDisk.free_bytes(&dir.path().join("absent"));
         assert_eq!(absent.err().unwrap().kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_lock_ends_with_its_owner_although_a_new_process_has_the_descriptor() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("f");
+        for kind in [LockKind::Flock, LockKind::OpenFileDescription] {
+            let owner = RealFile::new(fs::File::create(&path).unwrap());
+            let _inherited = owner.file.try_clone().unwrap();
+            let next = RealDisk.open(&path, OpenMode::ReadWrite).unwrap();
+            assert!(owner.try_lock(kind).unwrap() && !next.try_lock(kind).unwrap());
+            drop(owner);
+            assert!(next.try_lock(kind).unwrap());
+        }
     }
 
     #[test]

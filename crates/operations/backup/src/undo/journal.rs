@@ -116,6 +116,12 @@ impl Draft {
     }
 }
 
+impl Drop for Journal {
+    fn drop(&mut self) {
+        os::file::unlock(&self.file);
+    }
+}
+
 fn running() -> Error {
     Error::Misused("another undo of this prefix is running; wait until it finishes".to_owned())
 }
