@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -113,6 +114,9 @@ func (h *holder) mirrorTo(etcdctl string, to *holder) {
 	})
 }
 
+// oneUndo lets one undo run at a time: the clusters of all cases have the same id, and would share a journal.
+var oneUndo sync.Mutex
+
 // copySteps are what happens to the cluster `h`, or between it and the other.
 var copySteps = []struct {
 	name string
@@ -148,6 +152,8 @@ var copySteps = []struct {
 		h.noteEarlier()
 	}},
 	{"undo", func(h, _ *holder) {
+		oneUndo.Lock()
+		defer oneUndo.Unlock()
 		h.run("undo", "--prefix", "", "--revision", strconv.FormatInt(h.earlier, 10), "--yes")
 	}},
 	{"our deletion of all keys", func(h, _ *holder) {
