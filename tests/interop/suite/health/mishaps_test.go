@@ -26,6 +26,9 @@ func threeOfOurs(s shape) bool { return s.hasThree() && s.isOurs() }
 func protected(s shape) bool   { return s.isProtected }
 func secured(s shape) bool     { return s.hasTLS }
 
+// unprotected shapes lack the setting that the misspelled variable was meant to give.
+func unprotected(s shape) bool { return s.hasOurs() && !s.isProtected }
+
 var mishaps = []mishap{
 	{name: "calm", fits: always, act: func(*cluster, *member) {}},
 	{name: "crash", finding: "member-down", fits: shape.hasThree, act: func(_ *cluster, m *member) { m.Kill() }},
@@ -51,7 +54,7 @@ var mishaps = []mishap{
 	{name: "other-backup-key", finding: "settings-differ", fits: protected, act: func(c *cluster, m *member) {
 		c.restart(m, c.newBackupKey("other.key"))
 	}},
-	{name: "misspelled", finding: "setting-ignored", fits: shape.hasOurs, act: func(c *cluster, m *member) {
+	{name: "misspelled", finding: "setting-ignored", fits: unprotected, act: func(c *cluster, m *member) {
 		m.env = []string{"ETCD_ENCRYPTON_KEY_FILE=data.key"}
 		c.restart(m)
 	}},
