@@ -17,6 +17,7 @@ mod parts;
 mod paths;
 pub(crate) mod release;
 mod rpm;
+mod symbols;
 #[cfg(test)]
 mod tests;
 mod toolchain;
@@ -160,7 +161,9 @@ pub(crate) fn run(options: Options) -> Result<bool> {
     let manuals = Manuals::printed_by(&binaries[&host])?;
     let mut all = Vec::new();
     for arch in arches {
-        let binary = auditable::embed(&release.root, arch, &binaries[&arch])?;
+        let folder = tempfile::tempdir()?;
+        let reduced = symbols::reduce(&binaries[&arch], folder.path())?;
+        let binary = auditable::embed(&release.root, arch, &reduced)?;
         all.push(Files { arch, binary, manuals: manuals.clone() });
     }
     for path in &make(&release, &all, &out)? {
@@ -254,6 +257,14 @@ fn printed(binary: &Path, words: &[&str]) -> Result<String> {
 fn rustc(words: &[&str]) -> Result<String> {
     let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     Ok(printed(Path::new(&rustc), words)?.trim_end().to_owned())
+}
+
+/// Rust's own objcopy, which reads all architectures, and whose version is that of the compiler.
+fn objcopy() -> Result<Command> {
+    let libraries = rustc(&["--print", "target-libdir"])?;
+    let mut command = Command::new(Path::new(&libraries).with_file_name("bin/rust-objcopy"));
+    command.env("LD_LIBRARY_PATH", Path::new(&rustc(&["--print", "sysroot"])?).join("lib"));
+    Ok(command)
 }
 
 /// Returns the standard output of a command. If it fails, the error has its messages.

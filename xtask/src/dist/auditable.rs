@@ -8,14 +8,13 @@ use std::{
     fs,
     io::Write,
     path::Path,
-    process::Command,
 };
 
 use anyhow::{Context, Result, ensure};
 use flate2::{Compression, write::ZlibEncoder};
 use serde_json::{Value, json};
 
-use super::{arch::Arch, output, rustc};
+use super::{arch::Arch, objcopy, output};
 
 const SECTION: &str = ".dep-v0";
 
@@ -50,14 +49,6 @@ pub(super) fn embed(root: &Path, arch: Arch, binary: &Path) -> Result<Vec<u8>> {
     fs::write(&section, list)?;
     objcopy("--add-section")?;
     Ok(fs::read(&copy)?)
-}
-
-/// Rust's own objcopy, which reads all architectures, and whose version is that of the compiler.
-fn objcopy() -> Result<Command> {
-    let libraries = rustc(&["--print", "target-libdir"])?;
-    let mut command = Command::new(Path::new(&libraries).with_file_name("bin/rust-objcopy"));
-    command.env("LD_LIBRARY_PATH", Path::new(&rustc(&["--print", "sysroot"])?).join("lib"));
-    Ok(command)
 }
 
 pub(super) fn list(root: &Path, arch: Arch) -> Result<Value> {
