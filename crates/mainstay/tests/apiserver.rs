@@ -8,6 +8,8 @@ mod backends;
 mod controllers;
 mod expressions;
 mod limits;
+// The module that compares references needs all features.
+#[cfg(feature = "default")]
 mod metrics;
 mod overrides;
 mod pods;
