@@ -324,6 +324,45 @@ func TestUndoToATimeWaitsForTheBackup(t *testing.T) {
 	equal(t, u.value("app/a"), "good")
 }
 
+// TestUndoToAnUnknownTime asks for a time at which no writer ran. The last state before it lacks a good write.
+func TestUndoToAnUnknownTime(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"stopped writer", "full backup"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+			u.put("app/a", "old", 0)
+			if kind == "full backup" {
+				u.backUp()
+			} else {
+				writer := start(t, u.flags[1], u.target)
+				reached(t, u.target, newest(t, u.c))
+				writer.end(syscall.SIGTERM)
+			}
+			u.put("app/a", "good", 0)
+			moment := time.Now().Add(4 * time.Second)
+			at := "--at=" + moment.UTC().Format(time.RFC3339Nano)
+			// The gap itself is under test.
+			time.Sleep(time.Until(moment))
+			u.put("app/a", "bad", 0)
+			advice := regexp.MustCompile(`--revision \d+`).FindString(u.undo(1, at, "--yes").stderr.String())
+
+			// The backup goes on, but has no times for the gap.
+			if kind == "full backup" {
+				u.backUp()
+			} else {
+				start(t, u.flags[1], u.target)
+				reached(t, u.target, newest(t, u.c))
+			}
+			u.refuses(1, "has no times between", at, "--yes")
+			equal(t, u.value("app/a"), "bad")
+			u.says(0, "does not know which writes followed", "get", "app/a", "--from", u.target, at)
+			u.undo(0, append(strings.Fields(advice), "--yes")...)
+			equal(t, u.value("app/a"), "old")
+		})
+	}
+}
+
 // TestUndoAfterRestore uses a backup that does not know the restored cluster yet.
 func TestUndoAfterRestore(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())

@@ -16,6 +16,16 @@ pub struct Found {
     pub time: Time,
 }
 
+impl Found {
+    /// Whether notes are missing between this one and the requested `time`. The revision may then lack writes from well
+    /// before that time.
+    pub(crate) fn is_before_gap(self, time: Time) -> bool {
+        time.since(self.time) > GAP
+    }
+}
+
+/// The writer notes the revision once a second. After this many milliseconds without a note, it was not merely late.
+const GAP: u64 = 3000;
 /// Maximum milliseconds between a requested time and the last known time before it. Gaps of this length occur when another
 /// writer takes over.
 const BLUR: u64 = 30_000;

@@ -4,7 +4,7 @@ use bolt::Db;
 use snapshots::{LocalFile, ledger, walk::Row};
 
 use super::{Restore, Until, build, gather, rows};
-use crate::{Target, Time, database::compare::Extent, error::Result, full};
+use crate::{Found, Target, Time, database::compare::Extent, error::Result, full};
 
 /// Keeps what it needs of the rows of a state. They come in any order, and some come twice.
 pub(crate) trait Collect {
@@ -61,6 +61,14 @@ pub(crate) fn read<C: Collect>(
             }
             Ok((collected, db))
         })?;
+    if let (Until::Time(asked), Some(time)) = (until, chosen.time)
+        && (Found { revision: chosen.plan.revision, time }).is_before_gap(asked)
+    {
+        warn(&format!(
+            "this is the state at {}; the backup does not know which writes followed until {asked}",
+            time.rounded_up()
+        ));
+    }
     Ok(View {
         collected,
         db,

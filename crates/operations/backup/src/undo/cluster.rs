@@ -242,7 +242,7 @@ impl Source {
 }
 
 /// Waits until the backup knows what the cluster had at a time. Its newest state may lack the last writes before that
-/// time, and an undo would take them back, too.
+/// time, and an undo would take them back, too. Fails if it will never know.
 async fn wait_for_time(
     target: &Target,
     lineage: Option<&str>,
@@ -263,27 +263,25 @@ async fn wait_for_time(
         let Some((found, history)) = blocking(look, &|| report(Progress::Read(0))).await? else {
             return Ok(());
         };
-        let is_behind = history.lineage.cluster.0 == header.cluster_id
-            && history.newest() == Some(found.revision)
-            && found.revision < header.revision
-            && time.since(found.time) > NOTED_EVERY;
-        if !is_behind {
-            return Ok(());
-        }
-        let text = format!(
-            "the backup ends at {}, before {time}, with revision {}, and the cluster has later writes",
-            found.time.rounded_up(),
-            found.revision
-        );
-        // Single full backups have only their own moments.
-        if history.state.is_none_or(|state| state.ended) {
-            report(Progress::Warning(text));
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
+        let is_last =
+            history.lineage.cluster.0 == header.cluster_id && history.newest() == Some(found.revision);
+        let (known, revision) = (found.time.rounded_up(), found.revision);
+        if !is_last && found.is_before_gap(time) {
             return Err(Error::Missing(format!(
-                "{text}; try again when it has caught up, or go back to its end with --revision {}",
-                found.revision
+                "the backup has no times between {known} and {time}, so writes from before that time could be undone, \
+                 too; go back to {known} with --revision {revision}, or find a later revision with `mainstay history`"
+            )));
+        }
+        if !is_last || revision >= header.revision || time.since(found.time) <= NOTED_EVERY {
+            return Ok(());
+        }
+        // Only a writer that was running has noted the times of the later writes. Single full backups have no writer.
+        let is_over = history.state.is_none_or(|state| state.ended);
+        if is_over || Instant::now() >= deadline {
+            let again = if is_over { "" } else { "try again when it has caught up, or " };
+            return Err(Error::Missing(format!(
+                "the backup ends at {known}, before {time}, and the cluster has later writes; {again}go back to its end \
+                 with --revision {revision}"
             )));
         }
         sleep(LIST_EVERY).await;
