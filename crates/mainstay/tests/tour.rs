@@ -128,3 +128,20 @@ fn the_advice_for_a_missing_key_brings_back_that_key_alone() {
     home.says("mainstay undo u/ -y", 2, "--prefix u/, for all keys");
     home.says("mainstay undo u/ --revision 2 -y", 1, "--prefix u/, for all keys");
 }
+
+#[test]
+fn a_slip_of_the_pen_is_not_taken_for_a_wish() {
+    let (_demo, home) = demo();
+    home.says("mainstay put s/k old && mainstay put s/k $UNSET < /dev/null", 2, "the value is missing");
+    home.says("mainstay get s/k", 0, "old\n");
+    home.says("mainstay put s/k - < /dev/null && mainstay put s/k '' && echo new | mainstay put s/k", 0, "");
+
+    for prefix in ["/s/", "s/*"] {
+        home.says(&format!("mainstay undo --prefix '{prefix}' --revision 2 -y"), 0, "no key begins with");
+    }
+    let undo = "mainstay undo --prefix s/ --revision $(mainstay put other 1 -o json | grep -o '[0-9]*' | tail -1) -y";
+    assert!(!home.says(undo, 0, "Nothing to undo").contains("no key begins with"));
+
+    let restore = "mainstay restore --from . --data-dir d --initial-cluster a=http://a.test:1 --name NAME";
+    home.says(restore, 2, "has no member \"NAME\": a=http://a.test:1");
+}

@@ -108,7 +108,7 @@ pub(crate) async fn get(context: Context) -> Done {
 pub(crate) async fn put(context: Context) -> Done {
     let key = context.bytes(0);
     let value = match context.args.get(1).map(String::as_str) {
-        Some("-") | None => {
+        given @ (Some("-") | None) => {
             let typed = std::io::stdin().is_terminal();
             if typed {
                 output::eprint_text("type the value, then press Ctrl-D at the beginning of a line\n");
@@ -120,6 +120,12 @@ pub(crate) async fn put(context: Context) -> Done {
             })?;
             if typed && !bytes.ends_with(b"\n") {
                 output::eprint_text("\n");
+            }
+            // This is what a script does whose variable for the value is not set.
+            if given.is_none() && bytes.is_empty() {
+                return Err(Failed::misused("the value is missing, and standard input is empty").next(
+                    "the value after the key; '' for an empty one, or - for an input that may be empty",
+                ));
             }
             bytes
         }

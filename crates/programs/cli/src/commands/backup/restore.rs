@@ -12,7 +12,7 @@ use crate::{
     change::Goal,
     commands::encryption,
     context::Context,
-    fail::Done,
+    fail::{Done, Failed},
     flag,
     output::{self, quoted},
     table::Row,
@@ -39,6 +39,11 @@ pub(crate) async fn run(context: Context) -> Done {
     let text = |name: typed::Text| context.flags.get(name).to_owned();
     let certified::Membership { name, cluster, flags: certs_flag } = certified::membership(&context)?;
     let given = text(flag::INITIAL_ADVERTISE_PEER_URLS);
+    let urls = if given.is_empty() { peer_urls(&cluster, &name) } else { given };
+    if urls.is_empty() {
+        return Err(Failed::misused(format!("--initial-cluster has no member {name:?}: {cluster}"))
+            .next("--name with one of the names before the = signs"));
+    }
     let side = side(&context)?;
     let restore = Restore {
         target: target(&context)?.on_side(side),
@@ -50,7 +55,7 @@ pub(crate) async fn run(context: Context) -> Done {
         member: NewMember {
             data_dir: text(flag::DATA_DIR),
             wal_dir: text(flag::WAL_DIR),
-            advertise_peer_urls: if given.is_empty() { peer_urls(&cluster, &name) } else { given },
+            advertise_peer_urls: urls,
             initial_cluster_token: text(flag::INITIAL_CLUSTER_TOKEN),
             name: name.clone(),
             initial_cluster: cluster.clone(),

@@ -273,7 +273,7 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
         listing::preview(&changes, &totals)?;
     }
     if changes.iter().next().is_none() && !flags.get(flag::RESUME) {
-        moment::check_key_exists(context, &client).await?;
+        moment::check_keys_exist(context, &client).await?;
         output::eprint_text(&moment::why_nothing(context, changes.revision));
     }
     let plan = checked_plan(summary.clone(), &findings, &room).asks_if(is_question);

@@ -70,17 +70,27 @@ fn as_prefix(context: &Context) -> String {
     format!("--prefix {}, for all keys that begin with it", quoted(context.arg(0)))
 }
 
-/// An undo of one key has nothing to do if that key never existed, which is not what its user has meant.
-pub(super) async fn check_key_exists(context: &Context, client: &Client) -> Done {
-    if !is_one_key(context) {
-        return Ok(());
+/// An undo has nothing to do if its keys never existed, which is not what its user has meant. Below a prefix that is
+/// only a warning, because an earlier undo may have deleted them all.
+pub(super) async fn check_keys_exist(context: &Context, client: &Client) -> Done {
+    for prefix in prefixes(context)? {
+        let request = pb::RangeRequest { count_only: true, ..span(is_one_key(context), &prefix).request() };
+        if client.range(request).await?.count > 0 {
+            continue;
+        }
+        if is_one_key(context) {
+            return Err(Failed::new(format!(
+                "there is no key {:?}, and nothing to bring back",
+                shown(&prefix)
+            ))
+            .next(format!("another moment; or {}", as_prefix(context))));
+        }
+        output::eprint_text(&format!(
+            "Warning: no key begins with {:?}, and none is brought back. Check its spelling: a prefix is not a pattern\n",
+            shown(&prefix)
+        ));
     }
-    let request = pb::RangeRequest { count_only: true, ..span(true, &context.bytes(0)).request() };
-    if client.range(request).await?.count > 0 {
-        return Ok(());
-    }
-    Err(Failed::new(format!("there is no key {:?}, and nothing to bring back", shown(&context.bytes(0))))
-        .next(format!("another moment; or {}", as_prefix(context))))
+    Ok(())
 }
 
 async fn resumed(context: Context) -> Done<Context> {
