@@ -14,6 +14,14 @@ fn the_number_of_network_threads_has_a_limit() {
 }
 
 #[test]
+fn a_quota_that_lacks_its_unit_is_warned_about() {
+    for (quota, warns) in [("8", true), ("8192", true), ("0", false), ("-1", false), ("1048576", false)] {
+        let said = lines(&settings(&[&format!("--quota-backend-bytes={quota}")]));
+        assert_eq!(said.iter().any(|line| line.contains("no room for any key")), warns, "{quota}");
+    }
+}
+
+#[test]
 fn zones_are_plain_names_and_priorities_may_be_negative() {
     let placement = settings(&["--zone=eu-west-1a", "--leader-priority", "-1"]).placement;
     assert_eq!((placement.zone.as_str(), placement.leader_priority), ("eu-west-1a", -1));

@@ -24,6 +24,8 @@ const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 const QUOTA_BYTES: i64 = 2 << 30;
 /// Larger quotas cause a warning.
 const QUOTA_BYTES_ADVISED: i64 = 8 << 30;
+/// The size of a database without keys. A quota up to this causes a warning.
+const DATABASE_BYTES_MIN: i64 = 16 << 10;
 /// Larger request sizes cause a warning.
 const REQUEST_BYTES_ADVISED: u64 = 10 << 20;
 /// Minimum interval of progress replies.
@@ -295,6 +297,14 @@ fn storage(values: &Values, notices: &mut Vec<Notice>) -> Storage {
             Notice::warn("quota exceeds the maximum value")
                 .with("quota-size-bytes", quota)
                 .with("quota-maximum-size-bytes", QUOTA_BYTES_ADVISED),
+        );
+    }
+    if (1..=DATABASE_BYTES_MIN).contains(&quota) {
+        notices.push(
+            Notice::warn(
+                "the quota has no room for any key; without a unit, --quota-backend-bytes counts bytes",
+            )
+            .with("quota-size-bytes", quota),
         );
     }
     let batch_limit = match values.signed("backend-batch-limit") {
