@@ -184,6 +184,13 @@ fn advance(
     match next_step(config, &members, may_replace, is_remote) {
         Step::Add => {
             others.check_peers(&members)?;
+            if members.iter().filter(|member| !member.is_learner).count() == 1 {
+                log!(
+                    Warn,
+                    "this member becomes the second voter, and the cluster then serves only while both run; \
+                    add a third, or run `mainstay member remove` before you stop this one for good"
+                );
+            }
             log!(Info, "asking the cluster to add this member as a learner",
                 "peer-urls" => config.advertise_peer_urls.join(","));
             others.add(&client, config)?;

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"strings"
 	"testing"
 
 	"mainstay.dev/tests/interop/suite/harness"
@@ -28,18 +29,25 @@ func TestJoin(t *testing.T) {
 			c := dial(t, "127.0.0.1:2379")
 			put(t, c, "k")
 			second := "mainstay server --data-dir m2 --join 127.0.0.1"
-			for _, moment := range []string{"asking the cluster to add this member", "starting local member", "ready to serve client requests"} {
+			const warning = "becomes the second voter"
+			for i, moment := range []string{"asking the cluster to add this member", "starting local member", "ready to serve client requests"} {
 				p := serve(t, dir, second)
 				p.waitForLog(t, moment)
 				p.Kill()
+				if i == 0 {
+					p.waitForLog(t, warning)
+				}
 			}
 			// Wait until this member is ready. Otherwise the next member could take its ports first.
 			serve(t, dir, second).waitForLog(t, "ready to serve client requests")
 			// The client port and the peer port of any member are accepted.
-			serve(t, dir, "mainstay server --data-dir m3 --join http://127.0.0.1:2380")
+			third := serve(t, dir, "mainstay server --data-dir m3 --join http://127.0.0.1:2380")
 			names := map[string]bool{}
 			for _, member := range waitForMembers(t, c, 3) {
 				names[member.Name] = true
+			}
+			if strings.Contains(third.Log(), warning) {
+				t.Error("the third member is warned, too")
 			}
 			if len(names) != 3 {
 				t.Errorf("names are not told apart: %v", names)
