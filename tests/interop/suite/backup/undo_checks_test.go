@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -361,6 +362,32 @@ func TestUndoToAnUnknownTime(t *testing.T) {
 			equal(t, u.value("app/a"), "old")
 		})
 	}
+}
+
+// TestUndoToAQuietTime asks for a time without changes, whose writer has since been replaced.
+func TestUndoToAQuietTime(t *testing.T) {
+	t.Parallel()
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	writer := start(t, u.flags[1], u.target)
+	reached(t, u.target, 1)
+	u.put("app/a", "good", 0)
+	reached(t, u.target, newest(t, u.c))
+	quiet := time.Now().Add(4 * time.Second)
+	at := "--at=" + quiet.UTC().Format(time.RFC3339Nano)
+	// The writer records its progress every few seconds.
+	for known := (struct{ Time int64 }{}); known.Time <= quiet.UnixMilli() && u.ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+		states, _ := filepath.Glob(filepath.Join(u.target, "*", "state*"))
+		for _, state := range states {
+			text, _ := os.ReadFile(state)
+			_ = json.Unmarshal(text, &known)
+		}
+	}
+	writer.end(syscall.SIGTERM)
+	start(t, u.flags[1], u.target)
+	u.put("app/a", "bad", 0)
+	reached(t, u.target, newest(t, u.c))
+	u.undo(0, at, "--yes")
+	equal(t, u.value("app/a"), "good")
 }
 
 // TestUndoAfterRestore uses a backup that does not know the restored cluster yet.

@@ -118,14 +118,22 @@ impl Archive {
                 break;
             }
         }
-        // No deltas are written while nothing changes. A revision that was still the newest after `time` was also the newest
-        // at `time`.
-        if let (Some(best), Some(state)) = (&mut best, history.state)
-            && best.revision == state.revision
-            && state.time >= time
-        {
-            best.time = time;
-        }
-        Ok(best)
+        Ok(best.map(|best| if self.outlasts(history, best, time) { Found { time, ..best } } else { best }))
+    }
+
+    /// Whether a revision was still the newest after `time`, and so also at `time`. No deltas are written while nothing
+    /// changes, so the next note may be that of a later writer.
+    fn outlasts(&self, history: &History, found: Found, time: Time) -> bool {
+        let proves = |revision: i64, until: Time| revision == found.revision && until >= time;
+        let next = history.deltas.iter().filter(|name| name.time > time).min_by_key(|name| name.time);
+        // Damage to a later delta must not hide the state before it.
+        let noted = |name: &DeltaName| self.moments(*name).unwrap_or_default();
+        history.state.is_some_and(|state| proves(state.revision, state.time))
+            || history.fulls.iter().any(|full| proves(full.revision(), full.time()))
+            || found.is_before_gap(time)
+                && next
+                    .iter()
+                    .flat_map(|name| noted(name))
+                    .any(|moments| proves(moments.revision, moments.until))
     }
 }
