@@ -12,12 +12,13 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use kube_access::outbound::{Client, Route, Tls, Trust, service};
 use kube_json::Value;
 use kube_model::{
-    api::apiregistration_v1::APIService, object::meta, user::User, view::View, webhook::Wanted,
+    api::apiregistration_v1::APIService, object::meta, openapi::v2::Foreign, user::User, view::View,
+    webhook::Wanted,
 };
 use kube_validation::kinds::Availability;
 use os::IgnorePoison;
 use telemetry::Declared;
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     cluster::ClusterView,
@@ -45,6 +46,18 @@ pub(crate) struct Documents {
     pub(crate) resources: Value,
     /// Its entry in `/openapi/v3`; null if it has none.
     pub(crate) schemas: Value,
+    pub(crate) old_schemas: Arc<OldSchemas>,
+}
+
+/// A remote server's part of `/openapi/v2`.
+#[derive(Debug)]
+pub(crate) struct OldSchemas {
+    /// Empty if the server has never sent a usable document.
+    pub(crate) parts: Arc<Foreign>,
+    /// A hash of that document.
+    pub(crate) tag: String,
+    /// When the server was last asked.
+    pub(crate) asked: Instant,
 }
 
 /// By group and version.

@@ -16,7 +16,7 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(120);
 const START: &str = "poststarthook/start-system-objects";
 
 /// The checks of every server, in the order of the output.
-const CHECKS: [(&str, Check, Where); 12] = [
+const CHECKS: [(&str, Check, Where); 11] = [
     ("ping", Check::Ping, Where::Everywhere),
     ("log", Check::Log, Where::Everywhere),
     ("etcd", Check::Store(0), Where::Everywhere),
@@ -24,8 +24,6 @@ const CHECKS: [(&str, Check, Where); 12] = [
     ("kms-providers", Check::Plugins, Where::WithPlugins),
     ("readable-objects", Check::Objects, Where::Ready),
     ("readable-rules", Check::Rules, Where::Unlisted),
-    // `/openapi/v2` lacks the schemas of aggregated servers.
-    ("poststarthook/apiservice-openapi-controller", Check::Started, Where::Unlisted),
     ("informer-sync", Check::Started, Where::Ready),
     ("autoregister-completion", Check::Started, Where::Everywhere),
     ("shutdown", Check::Shutdown, Where::Ready),
@@ -34,8 +32,9 @@ const CHECKS: [(&str, Check, Where); 12] = [
 
 /// Probes and installers ask for kube-apiserver's startup steps by name. Here, startup is a single step.
 /// `docs/apiserver-takeover.md` says what does the work of each.
-const START_HOOKS: [&str; 24] = [
+const START_HOOKS: [&str; 25] = [
     "apiservice-discovery-controller",
+    "apiservice-openapi-controller",
     "apiservice-openapiv3-controller",
     "apiservice-registration-controller",
     "apiservice-status-local-available-controller",

@@ -7,6 +7,7 @@
 mod built_in;
 mod custom;
 mod descriptions;
+mod foreign;
 mod gnostic;
 mod operations;
 mod paths;

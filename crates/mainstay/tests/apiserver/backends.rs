@@ -91,8 +91,14 @@ fn serve(socket: TcpStream, config: Arc<ServerConfig>, heads: &Mutex<Vec<String>
     loop {
         let head = read_head(&mut stream)?;
         let code = head.split_once("/status-").map_or("200", |(_, rest)| &rest[..3]).to_owned();
+        let body = if head.starts_with("GET /openapi/v2 ") {
+            let list = json!({"get": {"responses": {"200": {"schema": {"$ref": "#/definitions/Things"}}}}});
+            json!({"paths": {THINGS: list}, "definitions": {"Things": {"type": "object"}}})
+        } else {
+            json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": "remote.example/v1", "resources": []})
+        };
+        let body = body.to_string();
         heads.lock().unwrap().push(head);
-        let body = json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": "remote.example/v1", "resources": []}).to_string();
         let rest = match code.as_str() {
             "101" => format!("{UPGRADE}\r\n"),
             "204" => "\r\n".to_owned(),
@@ -240,6 +246,29 @@ fn a_watch_path_does_nothing_but_watch() {
         }
     }
     assert!(remote.has_seen("GET /apis/remote.example/v1/watch") && !remote.has_seen("POST"));
+}
+
+#[test]
+fn the_schemas_of_an_aggregated_server_come_and_go_with_it() {
+    let api = Api::start();
+    let has_things = || api.get("/openapi/v2").1["definitions"]["Things"].is_object();
+    let tag = || {
+        let (_, text) = ask_once(&api, "GET", "/openapi/v2", "");
+        text.lines().find(|line| line.starts_with("etag: ")).unwrap().to_owned()
+    };
+    let before = tag();
+    let _remote = Backend::as_aggregated(&api);
+    until(|| has_things().then_some(()));
+    assert_ne!(tag(), before);
+    let service = "/apis/apiregistration.k8s.io/v1/apiservices/v1.remote.example";
+    assert_eq!(api.admin_asks("DELETE", service, "json", &Value::Null).0, 200);
+    until(|| (!has_things()).then_some(()));
+
+    // Kubernetes' own end-to-end tests look for this line.
+    for page in ["/healthz", "/livez", "/readyz"] {
+        let (_, text) = ask_once(&api, "GET", &format!("{page}?verbose=1"), "");
+        assert!(text.contains("[+]poststarthook/apiservice-openapi-controller ok"), "{text}");
+    }
 }
 
 #[test]

@@ -2,23 +2,26 @@
 
 use std::{sync::Arc, time::Duration};
 
+use crypto::digest::{SHA256, digest};
 use http::{HeaderMap, HeaderValue, header};
 use kube_access::{MASTERS, outbound::concurrently};
 use kube_json::Value;
-use kube_model::{clock::Moment, user::User};
+use kube_model::{clock::Moment, openapi::v2::Foreign, user::User};
 use kube_validation::kinds::Availability;
 use os::IgnorePoison;
 use telemetry::log;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    aggregated::{Documents, Remote, known_availability, name_user, stored_availability},
+    aggregated::{Documents, OldSchemas, Remote, known_availability, name_user, stored_availability},
     engine::{self, Engine},
 };
 
 /// The interval between checks: `PAUSE` when all servers respond, and `SHORT_PAUSE` when some do not.
 const PAUSE: Duration = Duration::from_secs(10);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
+/// `/openapi/v2` is large, so it is read less often, as in Kubernetes.
+const OLD_SCHEMAS_EVERY: Duration = Duration::from_secs(60);
 const PASSED: &str = "Passed";
 const ANSWER_TIME: Duration = Duration::from_secs(5);
 const DOCUMENT_BYTES_MAX: usize = 4 << 20;
@@ -80,8 +83,30 @@ async fn check(engine: &Engine, remote: &Remote, path: String) -> bool {
 
 async fn documents(engine: &Engine, remote: &Remote, path: &str) -> Result<Documents, String> {
     let resources = get(engine, remote, path).await?;
-    let schemas = get(engine, remote, "openapi/v3").await.unwrap_or_default()["paths"][path].clone();
-    Ok(Documents { resources, schemas })
+    let (index, old_schemas) =
+        tokio::join!(get(engine, remote, "openapi/v3"), old_schemas(engine, remote, path));
+    Ok(Documents { resources, schemas: index.unwrap_or_default()["paths"][path].clone(), old_schemas })
+}
+
+/// The last usable document stays if the next one is not.
+async fn old_schemas(engine: &Engine, remote: &Remote, path: &str) -> Arc<OldSchemas> {
+    let known = remote.documents().map(|documents| Arc::clone(&documents.old_schemas));
+    if let Some(recent) = known.as_ref().filter(|known| known.asked.elapsed() < OLD_SCHEMAS_EVERY) {
+        return Arc::clone(recent);
+    }
+    let read = get(engine, remote, "openapi/v2").await.and_then(|document| {
+        let tag = golang::hex(digest(&SHA256, document.to_string().as_bytes()).as_ref());
+        Ok((Arc::new(Foreign::of(&document, &format!("/{path}/"))?), tag))
+    });
+    let (parts, tag) = match (read, known) {
+        (Ok(read), _) => read,
+        (Err(_), Some(known)) => (Arc::clone(&known.parts), known.tag.clone()),
+        (Err(why), None) => {
+            log!(Warn, "/openapi/v2 lacks the schemas of an aggregated server", "name" => remote.name(), "error" => why);
+            Default::default()
+        }
+    };
+    Arc::new(OldSchemas { parts, tag, asked: Instant::now() })
 }
 
 async fn get(engine: &Engine, remote: &Remote, path: &str) -> Result<Value, String> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crypto::digest::{SHA256, digest};
 use http::{HeaderMap, Method, header, request::Parts};
 use kube_json::{Value, json};
 
@@ -192,16 +193,21 @@ fn schemas(form: Form, headers: &HeaderMap, group: &str, version: &Version) -> R
     Ok(Reply::new(200, form.media.name(), codec::write(form.media, &document, form.pretty)?))
 }
 
-/// `/openapi/v2`, which has special media types. It is too large to keep, and changes only with the index of version 3.
+/// `/openapi/v2`, which has special media types. It is too large to keep, and changes only with the index of version 3,
+/// and with the documents of aggregated servers.
 fn old_schemas(engine: &Engine, catalog: &Arc<Catalog>, headers: &HeaderMap) -> Result<Reply> {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let tag = kept(engine, catalog, Listing::Schemas)?.tag;
+    let remotes: Vec<_> = engine.aggregated.all().values().filter_map(|remote| remote.documents()).collect();
+    let foreign: Vec<&v2::Foreign> = remotes.iter().map(|known| &*known.old_schemas.parts).collect();
+    let mut tags = vec![kept(engine, catalog, Listing::Schemas)?.tag];
+    tags.extend(remotes.iter().map(|known| known.old_schemas.tag.clone()));
+    let tag = golang::hex(digest(&SHA256, tags.join(" ").as_bytes()).as_ref());
     if v2::wants_protobuf(accept) {
         Reply::tagged(headers, &format!("{tag}-protobuf"), || {
-            Ok(Reply::new(200, v2::PROTOBUF, v2::encoded(catalog)))
+            Ok(Reply::new(200, v2::PROTOBUF, v2::encoded(catalog, &foreign)))
         })
     } else {
-        Reply::tagged(headers, &tag, || Ok(Reply::new(200, media::JSON, v2::document(catalog))))
+        Reply::tagged(headers, &tag, || Ok(Reply::new(200, media::JSON, v2::document(catalog, &foreign))))
     }
 }
 

@@ -5,7 +5,7 @@ use kube_json::Value;
 use crate::protobuf::{put_bytes, put_fixed, put_number};
 
 /// The two large parts of a document.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
     Path,
     Definition,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kube_json::Value;
+use kube_json::{Value, json};
 
 use super::{v2, v3};
 use crate::catalog::Catalog;
@@ -37,7 +37,7 @@ fn version_3_has_schemas_and_operations() {
 #[test]
 fn version_2_has_every_kind() {
     let catalog = Catalog::built_in();
-    let text = v2::document(&catalog);
+    let text = v2::document(&catalog, &[]);
     let document: Value = serde_json::from_slice(&text).unwrap();
     assert_references_resolve(&text, "#/definitions/", &document["definitions"]);
     let described: Vec<&Value> =
@@ -48,6 +48,44 @@ fn version_2_has_every_kind() {
     }
     assert!(v2::wants_protobuf(&format!("{}, application/json", v2::PROTOBUF)));
     assert!(!v2::wants_protobuf("application/json"));
+}
+
+#[test]
+fn version_2_takes_only_its_own_group_from_an_aggregated_server() {
+    const META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+    const THINGS: &str = "/apis/remote.example/v1/things";
+    let to = |name: &str| json!({"$ref": format!("#/definitions/{name}")});
+    let returns = |name: &str| json!({"parameters": [{"$ref": "#/parameters/limit"}], "get": {"responses": {"200": {"schema": to(name)}}}});
+    let mut remote = json!({
+        "paths": {(THINGS): returns("Thing"), "/apis/apps/v1/others": returns("Other")},
+        "parameters": {"limit": {"name": "limit", "in": "query", "type": "integer", "description": "long".repeat(99)}},
+        "definitions": {
+            "Thing": {"properties": {"metadata": to(META), "parts": {"items": to("Thing")}, "$ref": {"type": "string"}}},
+            "Other": {},
+            (META): {"type": "string"},
+        },
+    });
+    let of = |remote: &Value| v2::Foreign::of(remote, "/apis/remote.example/v1/");
+    let foreign = of(&remote).unwrap();
+    let catalog = Catalog::built_in();
+    let text = v2::document(&catalog, &[&foreign, &foreign]);
+    let document: Value = serde_json::from_slice(&text).unwrap();
+    assert_references_resolve(&text, "#/definitions/", &document["definitions"]);
+    assert_eq!(document["definitions"]["Thing"], remote["definitions"]["Thing"]);
+    assert_eq!(document["definitions"][META]["type"], "object");
+    assert_eq!(document["paths"][THINGS]["parameters"][0]["name"], "limit");
+    for form in [text, v2::encoded(&catalog, &[&foreign, &foreign])] {
+        let form = String::from_utf8_lossy(&form);
+        assert_eq!([THINGS, "/others", "#/parameters/"].map(|part| form.matches(part).count()), [1, 0, 0]);
+    }
+
+    for lost in [to("Lost"), json!({"$ref": "https://elsewhere.test/a"})] {
+        remote["definitions"]["Thing"]["properties"]["lost"] = lost;
+        assert!(of(&remote).unwrap_err().contains("cannot be resolved"));
+    }
+    for odd in [json!(null), json!([1]), json!({"paths": 1, "parameters": {"a": 1}, "definitions": []})] {
+        assert!(of(&odd).unwrap().paths.is_empty());
+    }
 }
 
 #[test]

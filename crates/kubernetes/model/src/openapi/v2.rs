@@ -1,7 +1,10 @@
 //! `/openapi/v2`: one document for everything, in JSON or protobuf.
 
+use std::collections::BTreeSet;
+
 use kube_json::{Value, json};
 
+pub use super::foreign::Foreign;
 use super::{
     Dialect, Members,
     built_in::BuiltIn,
@@ -24,10 +27,10 @@ pub fn wants_protobuf(accept: &str) -> bool {
 }
 
 /// The document as JSON.
-pub fn document(catalog: &Catalog) -> Vec<u8> {
+pub fn document(catalog: &Catalog, foreign: &[&Foreign]) -> Vec<u8> {
     let mut paths = Members::default();
     let mut definitions = Members::default();
-    each_part(catalog, &mut |part, name, value| match part {
+    each_part(catalog, foreign, &mut |part, name, value| match part {
         Part::Path => paths.push(name, value),
         Part::Definition => definitions.push(name, value),
     });
@@ -37,9 +40,9 @@ pub fn document(catalog: &Catalog) -> Vec<u8> {
 }
 
 /// The document in protobuf.
-pub fn encoded(catalog: &Catalog) -> Vec<u8> {
+pub fn encoded(catalog: &Catalog, foreign: &[&Foreign]) -> Vec<u8> {
     let mut document = gnostic::Document::default();
-    each_part(catalog, &mut |part, name, value| document.push(part, name, value));
+    each_part(catalog, foreign, &mut |part, name, value| document.push(part, name, value));
     document.finish(&head())
 }
 
@@ -48,8 +51,23 @@ fn head() -> Value {
     json!({"swagger": "2.0", "info": info(), "securityDefinitions": security_schemes(), "security": [{"BearerToken": []}]})
 }
 
+/// Of two parts with one name, the first counts. Ours come first, so that no other server can replace them.
+fn each_part(catalog: &Catalog, foreign: &[&Foreign], write: &mut dyn FnMut(Part, &str, &Value)) {
+    let mut written = BTreeSet::new();
+    let mut write_once = |part: Part, name: &str, value: &Value| {
+        if written.insert((part, name.to_owned())) {
+            write(part, name, value);
+        }
+    };
+    each_own_part(catalog, &mut write_once);
+    for Foreign { paths, definitions } in foreign {
+        paths.iter().for_each(|(path, item)| write_once(Part::Path, path, item));
+        definitions.iter().for_each(|(name, schema)| write_once(Part::Definition, name, schema));
+    }
+}
+
 /// Builds the parts one at a time, since the whole tree would take many times the memory of its text.
-fn each_part(catalog: &Catalog, write: &mut dyn FnMut(Part, &str, &Value)) {
+fn each_own_part(catalog: &Catalog, write: &mut dyn FnMut(Part, &str, &Value)) {
     let mut types = BuiltIn::new(Dialect::V2);
     for group in &catalog.groups {
         for version in &group.versions {
