@@ -185,11 +185,12 @@ fn advance(
         Step::Add => {
             others.check_peers(&members)?;
             if members.iter().filter(|member| !member.is_learner).count() == 1 {
-                log!(
-                    Warn,
-                    "this member becomes the second voter, and the cluster then serves only while both run; \
-                    add a third, or run `mainstay member remove` before you stop this one for good"
+                let advice = format!(
+                    "add a third, or run `mainstay member remove {}` before you stop this one for good",
+                    config.name
                 );
+                log!(Warn, "this member becomes the second voter, and the cluster then serves only while both run",
+                    "advice" => advice);
             }
             log!(Info, "asking the cluster to add this member as a learner",
                 "peer-urls" => config.advertise_peer_urls.join(","));

@@ -269,7 +269,8 @@ async fn wait_for_time(
         if !is_last && found.is_before_gap(time) {
             return Err(Error::Missing(format!(
                 "the backup has no times between {known} and {time}, so writes from before that time could be undone, \
-                 too; go back to {known} with --revision {revision}, or find a later revision with `mainstay history`"
+                 too; go back to {known} with --revision {revision}; \
+                 `mainstay history --prefix PREFIX` shows the later revisions"
             )));
         }
         if !is_last || revision >= header.revision || time.since(found.time) <= NOTED_EVERY {
