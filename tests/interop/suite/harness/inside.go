@@ -26,6 +26,9 @@ func Inside(t *testing.T) bool {
 		if err := syscall.Mount("none", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 			t.Fatal(err)
 		}
+		// The manual's members listen on these ports, which the system would also give to outgoing connections. Some
+		// containers forbid the change; the tests then keep that small risk.
+		_ = os.WriteFile("/proc/sys/net/ipv4/ip_local_reserved_ports", []byte("42379-42380,52379-52380"), 0o644)
 		return true
 	}
 	if _, err := exec.LookPath("ip"); err != nil {

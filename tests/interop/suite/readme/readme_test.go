@@ -66,7 +66,14 @@ func TestCluster(t *testing.T) {
 				members = replace(t, script, `members="1 2 3"`, `members="1 2 3 4 5"`)
 			}
 			free(t, size)
-			paste(t, command(t, target, t.TempDir(), "trap 'kill -9 0' TERM\n"+members+"wait\n"))
+			dir := t.TempDir()
+			t.Cleanup(func() {
+				if t.Failed() {
+					ends, _ := exec.Command("sh", "-c", `tail -n 5 "$0"/*.log`, dir).CombinedOutput()
+					t.Logf("%s", ends)
+				}
+			})
+			paste(t, command(t, target, dir, "trap 'kill -9 0' TERM\n"+members+"wait\n"))
 			serves(t, size)
 		})
 	}
