@@ -105,13 +105,20 @@ impl Build {
     }
 }
 
-/// Returns the command for a build, unless it would depend on more than the commit.
-fn dist(root: &Path, options: &[String]) -> Result<Command> {
-    let changes = output(Command::new("git").args(["status", "--porcelain"]).current_dir(root))?;
+fn check_committed(root: &Path) -> Result<()> {
+    // The earlier steps of `.ci/long --release` write their results there, and no build reads them.
+    let status = ["status", "--porcelain", "--", ".", ":!.ci/results.tsv"];
+    let changes = output(Command::new("git").args(status).current_dir(root))?;
     ensure!(
         changes.is_empty(),
         "a release is built from a commit; commit or remove these changes:\n{changes}"
     );
+    Ok(())
+}
+
+/// Returns the command for a build, unless it would depend on more than the commit.
+fn dist(root: &Path, options: &[String]) -> Result<Command> {
+    check_committed(root)?;
     for name in env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
         ensure!(
             !FOREIGN_INPUTS.iter().any(|prefix| name.starts_with(prefix)),
@@ -127,6 +134,17 @@ fn dist(root: &Path, options: &[String]) -> Result<Command> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_results_of_steps_may_be_uncommitted() {
+        let room = tempfile::tempdir().unwrap();
+        output(Command::new("git").arg("init").current_dir(&room)).unwrap();
+        fs::create_dir(room.path().join(".ci")).unwrap();
+        fs::write(room.path().join(".ci/results.tsv"), "").unwrap();
+        check_committed(room.path()).unwrap();
+        fs::write(room.path().join("Cargo.toml"), "").unwrap();
+        assert!(check_committed(room.path()).unwrap_err().to_string().contains("Cargo.toml"));
+    }
 
     #[test]
     fn only_two_whole_builds_with_the_same_files_are_equal() {
