@@ -25,7 +25,7 @@ use tokio::{runtime, sync::oneshot};
 
 pub(crate) use self::known::Known;
 use self::known::seconds;
-use crate::peers;
+use crate::membership::peers;
 
 /// Timeout for a call.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -69,7 +69,7 @@ impl Plan {
 pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
     let Some(wanted) = &settings.backup else { return Ok(None) };
     let login = wanted.login_file.as_deref().map(read_login).transpose().context("--backup-login-file")?;
-    let login = login.or(crate::root_login::read(settings)?);
+    let login = login.or(crate::configure::root_login::read(settings)?);
     let client = client::Settings {
         endpoints: settings.cluster.advertise_client.iter().map(ToString::to_string).collect(),
         tls: peers::client_tls(settings),

@@ -6,7 +6,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 use node::Config;
 use telemetry::log;
 
-use crate::join;
+use crate::membership::join;
 
 /// The permissions of directories that a member creates.
 const PRIVATE: u32 = 0o700;
@@ -46,7 +46,7 @@ fn unknown_entries(config: &Config) -> Vec<UnknownEntry> {
             || name.contains(".lost-")
             || name.starts_with(node::replace::NOTE)
             || name == join::NOTE
-            || name.starts_with(crate::trial::FILE_PREFIX)
+            || name.starts_with(crate::configure::trial::FILE_PREFIX)
     };
     let of_log =
         |name: &String| name.ends_with(".wal") || name.ends_with(".tmp") || name.starts_with("lost-");

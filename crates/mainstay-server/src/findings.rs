@@ -43,7 +43,7 @@ pub(crate) use self::{
     announced::Announced, certificates::Certificates, own::Own, restart::NextStart,
     settings::shared_settings, usage::PeerUsages,
 };
-use crate::{
+use crate::pages::{
     placement::page,
     startup_pages::{Reasons, StartupPages},
 };

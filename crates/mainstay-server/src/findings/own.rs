@@ -18,7 +18,7 @@ use super::{
     restart::{NextStart, of_missing},
     usage::PeerUsages,
 };
-use crate::peer_port::Exposure;
+use crate::membership::peer_port::Exposure;
 
 /// Room for the next two segments of the log.
 const LOG_BYTES: u64 = 128 << 20;

@@ -12,9 +12,9 @@ use serve::{Listen, Server, Traffic};
 use ui::StartupSite;
 
 use crate::{
+    configure::plan::Plan,
     findings::Announced,
-    plan::Plan,
-    startup_pages::{DELAY, StartupPages, site_names},
+    pages::startup_pages::{DELAY, StartupPages, site_names},
 };
 
 /// Serves the pages of a start until it is dropped.

@@ -65,7 +65,7 @@
 //! - **a start on damaged files**: `node::boot::repair` determines which data is lost and requests it through
 //!   `node::Donors`. `peer::RepairSource` implements that trait, and `peer::Donor` serves the data on the other
 //!   members, once they know that the caller is a member (`peer::confirm`). Repairs run only at a start: when a
-//!   running member reads damaged data, it stops, and `mainstay_server::life` starts it again.
+//!   running member reads damaged data, it stops, and `mainstay_server::lifecycle` starts it again.
 //! - **start**: `node::boot`: lock, WAL, db, checks of every directory invariant, then raft.
 //! - **encryption at rest**: `node::open_disk` attaches the unwrapped key ring to the disk, where `wal`, `bolt` and
 //!   `peer` find it. A rotation begins with `cipher::Keys::rotate`; `core/rotation.rs` then has the backend thread

@@ -8,16 +8,24 @@ use telemetry::log;
 
 use crate::{
     backups::{self, Backup},
-    causes, cure, directory,
-    founding::{self, Confirmed, Doubt},
-    join, maintenance,
-    plan::{self, Plan},
-    replace::{self, Promotion, Replaced},
-    running::Running,
-    self_signed,
-    setup::{Embedded, Setup},
-    starting,
-    stop::Stop,
+    chores::maintenance,
+    configure::{
+        plan::{self, Plan},
+        self_signed,
+    },
+    directory,
+    lifecycle::{
+        causes, cure,
+        running::Running,
+        setup::{Embedded, Setup},
+        starting,
+        stop::Stop,
+    },
+    membership::{
+        founding::{self, Confirmed, Doubt},
+        join,
+        replace::{self, Promotion, Replaced},
+    },
     storage::{Storage, waiting::KeyWait},
 };
 
@@ -54,7 +62,7 @@ impl Prepared {
     /// # Errors
     /// Fails if the member cannot start with these settings.
     pub fn new(mut settings: Settings, command_line: Vec<String>) -> Result<Prepared> {
-        crate::features::check(&settings)?;
+        crate::configure::features::check(&settings)?;
         let held = join::settle(&mut settings)?;
         self_signed::make(&mut settings)?;
         #[cfg_attr(not(feature = "discovery"), expect(unused_mut))]
@@ -62,7 +70,7 @@ impl Prepared {
         let backup = backups::plan(&settings)?;
         directory::look(&plan.node);
         #[cfg(feature = "discovery")]
-        crate::discover::find_members(&mut plan.node, &settings)?;
+        crate::membership::discover::find_members(&mut plan.node, &settings)?;
         starting::announce(&settings, &plan.node);
         Ok(Prepared { settings, command_line, plan, backup, held, embedded: Embedded::default() })
     }
@@ -73,7 +81,7 @@ impl Prepared {
     /// Also fails if its database is damaged, which a repair would hide.
     pub fn run_trial(mut self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
         self.embedded.is_trial = true;
-        crate::trial::restrain_plan(&mut self.plan);
+        crate::configure::trial::restrain_plan(&mut self.plan);
         self.run(stop, host)
     }
 
@@ -84,7 +92,7 @@ impl Prepared {
     pub fn run(self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
         let Prepared { mut settings, command_line, mut plan, backup, mut held, embedded } = self;
         if !embedded.is_trial {
-            crate::trial::check_not_a_trial(&settings)?;
+            crate::configure::trial::check_not_a_trial(&settings)?;
         }
         let Some(storage) = open_storage(&plan, &settings, stop)? else { return Ok(true) };
         let known = backup.as_ref().map(backups::Plan::known);

@@ -8,7 +8,7 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use config::{Command, LoadError, Notice, Settings, Sources};
 use telemetry::{log, scope::Sink};
 
-use crate::{Error, features, port::Port, setup::Embedded};
+use crate::{Error, configure::features, embed::port::Port, lifecycle::setup::Embedded};
 
 /// Much shorter than the binary's timeout. A client often runs on the same thread that waits for the stop, and then
 /// cannot confirm that it has no more calls.

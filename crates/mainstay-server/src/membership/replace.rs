@@ -18,7 +18,7 @@ use telemetry::log;
 use types::MemberId;
 use vfs::RealDisk;
 
-use crate::others::{Others, Trouble, joining};
+use crate::membership::others::{Others, Trouble, joining};
 
 /// Interval between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -16,7 +16,7 @@ use telemetry::log;
 use types::MemberId;
 use usertext::escape::shell_path;
 
-use crate::others::{Others, Trouble};
+use crate::membership::others::{Others, Trouble};
 
 /// The first pause between two attempts. It doubles each time.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -19,9 +19,11 @@ use telemetry::log;
 use vfs::RealDisk;
 
 use crate::{
-    peer_port,
-    peers::{self, LOOK_AROUND},
-    plan, spelling,
+    configure::{plan, spelling},
+    membership::{
+        peer_port,
+        peers::{self, LOOK_AROUND},
+    },
 };
 
 /// Pause between two rounds of requests.

@@ -11,7 +11,7 @@ use proto::etcdserverpb as pb;
 use tokio::runtime::{self, Runtime};
 use types::{ClusterId, MemberId};
 
-use crate::peers;
+use crate::membership::peers;
 
 /// Timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,7 +84,7 @@ impl Others {
             runtime: runtime::Builder::new_current_thread().enable_all().build()?,
             settings: client::Settings {
                 tls,
-                login: crate::root_login::read(settings)?,
+                login: crate::configure::root_login::read(settings)?,
                 request_timeout: Some(TIMEOUT),
                 ..client::Settings::default()
             },

@@ -12,10 +12,9 @@ use node::Release;
 use rustix::process::{Resource, getrlimit};
 
 use crate::{
-    corruption::Checks,
-    network::Network,
-    peers::{self, PeerPlan},
-    tokens,
+    chores::corruption::Checks,
+    configure::{network::Network, tokens},
+    membership::peers::{self, PeerPlan},
 };
 
 /// Maximum number of network threads without `--network-threads`. They spend up to ten times as long on a request as
@@ -94,7 +93,7 @@ fn node(settings: &Settings) -> node::Config {
     let Settings { member, cluster, raft, storage, limits, compaction, checks, gates, .. } = settings;
     let features = gates.all().map(|(facts, on)| (facts.name.to_string(), facts.stage.to_string(), on));
     let defaults = node::Config::new(&member.name, &member.data_dir);
-    let memory = crate::memory::limit();
+    let memory = crate::configure::memory::limit();
     node::Config {
         wal_dir: member.wal_dir.clone().map(named),
         initial_cluster: cluster.initial.clone(),
@@ -224,7 +223,7 @@ fn network(settings: &Settings) -> Network {
             txn_ops_max: size(settings.limits.txn_ops_max),
             streams_max: settings.limits.streams_max,
             connections_max: connections_max(),
-            bytes_in_flight_max: bytes_in_flight_max(crate::memory::limit()),
+            bytes_in_flight_max: bytes_in_flight_max(crate::configure::memory::limit()),
             peer_write_timeout: settings.raft.write_timeout,
             ..rpc::Limits::default()
         },

@@ -9,7 +9,7 @@ use config::Settings;
 use node::BootError;
 use usertext::escape::{shell_path, shell_word};
 
-use crate::{causes, replace};
+use crate::{lifecycle::causes, membership::replace};
 
 const ALONE: &str = "If this is the only member, or the others are lost for good";
 

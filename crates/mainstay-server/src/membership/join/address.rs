@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use telemetry::log;
 use vfs::{Disk, OpenMode, RealDisk};
 
-use crate::others::Others;
+use crate::membership::others::Others;
 
 /// The file in the data directory that contains the choice.
 pub(crate) const NOTE: &str = "joined";

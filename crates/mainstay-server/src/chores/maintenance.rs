@@ -24,7 +24,7 @@ use self::{
     rules::{Compactor, Defragmenter, Room, Size},
     sizes::Others,
 };
-use crate::{peers, running::Running};
+use crate::{lifecycle::running::Running, membership::peers};
 
 /// Interval between checks of the database and the alarms.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -13,7 +13,7 @@ use serve::{Answer, App, Config, Peer, RequestBody, Sockets, Thread};
 use telemetry::log;
 use ui::{Names, StartupSite};
 
-use crate::placement::page;
+use crate::pages::placement::page;
 
 /// The pages begin after this time. Until then connections wait, and a usual start serves them without a break.
 pub(crate) const DELAY: Duration = Duration::from_secs(3);

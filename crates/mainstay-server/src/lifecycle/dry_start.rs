@@ -7,7 +7,10 @@ use cluster::InitialCluster;
 use config::{Discovery, LogOutput, Settings};
 use keysource::Source;
 
-use crate::{backups, features, plan, spelling};
+use crate::{
+    backups,
+    configure::{features, plan, spelling},
+};
 
 /// The reasons why a member would not start with these settings. Its data and the other members are not looked at.
 pub fn check_settings(settings: &Settings) -> Vec<Error> {

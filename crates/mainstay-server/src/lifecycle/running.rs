@@ -12,20 +12,24 @@ use telemetry::{log, span::Tracer};
 
 use crate::{
     backups::{self, Backup, Known},
-    builder, corruption,
+    chores::{corruption, housekeeping::Housekeeping},
+    configure::{
+        network::{Network, announce, rpc_config, serve},
+        plan::{self, Plan},
+    },
+    embed::{builder, pause::Threads},
     findings::{self, Certificates, Findings},
-    housekeeping::Housekeeping,
-    lookout::{Lookout, Phase},
-    network::{Network, announce, rpc_config, serve},
-    pause::Threads,
-    peer_port::{self, Exposure},
-    peers::{self, ToLeader},
-    placement,
-    plan::{self, Plan},
-    replace,
-    setup::{Embedded, Setup},
-    site, startup_pages,
-    stop::{Stop, WATCH_INTERVAL},
+    lifecycle::{
+        setup::{Embedded, Setup},
+        stop::{Stop, WATCH_INTERVAL},
+    },
+    membership::{
+        lookout::{Lookout, Phase},
+        peer_port::{self, Exposure},
+        peers::{self, ToLeader},
+        replace,
+    },
+    pages::{placement, site, startup_pages},
     storage::{
         Storage,
         encryption::{self, KeyThread},

@@ -9,7 +9,11 @@ use anyhow::{Result, ensure};
 use config::{AutoCompaction, ClusterState, Discovery, Settings};
 use proto::etcdserverpb as pb;
 
-use crate::{corruption::Checks, join, others, peers, plan};
+use crate::{
+    chores::corruption::Checks,
+    configure::plan,
+    membership::{join, others, peers},
+};
 
 /// The file that marks the data directory of a trial.
 pub const RECORD: &str = "trial.json";

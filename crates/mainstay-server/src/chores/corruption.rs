@@ -22,7 +22,7 @@ use telemetry::log;
 use tokio::time::{MissedTickBehavior, interval_at};
 use types::MemberId;
 
-use crate::housekeeping::Housekeeping;
+use crate::chores::housekeeping::Housekeeping;
 
 /// The enabled checks.
 #[derive(Clone, Copy, Debug, Default)]

@@ -8,7 +8,10 @@ use std::{
 
 use mainstay_client::{Client, Settings};
 
-use crate::{Config, Error, Member, port::Port, temporary::new_dir};
+use crate::{
+    Config, Error, Member,
+    embed::{port::Port, temporary::new_dir},
+};
 
 /// Maximum number of members.
 const MEMBERS_MAX: usize = 9;

@@ -19,7 +19,7 @@ use proto::etcdserverpb as pb;
 use telemetry::log;
 
 pub(crate) use self::address::{Held, NOTE, own_address, settle};
-use crate::others::{Others, Trouble, joining, member_at};
+use crate::membership::others::{Others, Trouble, joining, member_at};
 
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -23,7 +23,10 @@ use tls::{CertNames, ClientTls, distrust::Distrust, watched::Watched};
 use types::MemberId;
 use vfs::{Disk, RealDisk};
 
-use crate::{donor::Donation, peer_port, spelling};
+use crate::{
+    configure::spelling,
+    membership::{donor::Donation, peer_port},
+};
 
 /// Connecting may take this much longer than an election timeout (upstream: `config.PeerDialTimeout`).
 const DIAL_SLACK: Duration = Duration::from_secs(1);

@@ -14,7 +14,7 @@ use peer::{Questions, Stranger};
 use proto::etcdserverpb as pb;
 use telemetry::log;
 
-use crate::replace::Lost;
+use crate::membership::replace::Lost;
 
 /// Interval between two warnings.
 const REMINDER: Duration = Duration::from_secs(30);

@@ -44,7 +44,8 @@ pub(crate) fn make(settings: &mut Settings) -> Result<()> {
 pub fn for_proxy(dir: &Path, address: &str, years: u32) -> Result<(PathBuf, PathBuf), String> {
     let url = Url::parse(&format!("https://{address}")).map_err(|error| error.to_string())?;
     let mut tls = Tls { auto: true, ..Tls::default() };
-    make_for(&mut tls, "proxy", dir, &[&url], years).map_err(|error| crate::causes::text_of(&error))?;
+    make_for(&mut tls, "proxy", dir, &[&url], years)
+        .map_err(|error| crate::lifecycle::causes::text_of(&error))?;
     tls.cert.zip(tls.key).ok_or_else(|| "no certificate was created".to_owned())
 }
 

@@ -12,13 +12,17 @@ use telemetry::scope::{self, Scope};
 
 use crate::{
     Config, Error,
-    life::{Host, Prepared},
-    pause::{Paused, Threads},
-    peers,
-    port::Port,
-    running::Running,
-    starting,
-    stop::Stop,
+    embed::{
+        pause::{Paused, Threads},
+        port::Port,
+    },
+    lifecycle::{
+        life::{Host, Prepared},
+        running::Running,
+        starting,
+        stop::Stop,
+    },
+    membership::peers,
 };
 
 /// A running member. Dropping it stops the member like [`Member::stop`].
