@@ -14,7 +14,7 @@ use tokio::{
     sync::oneshot,
     time::timeout,
 };
-use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, server::TlsStream};
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 mod credential;
 pub(crate) mod origin;
@@ -46,8 +46,6 @@ pub(crate) enum HandshakeError {
     NoMember(&'static str),
     #[error("tls: the member {0:?} was removed; docs/machines.md says how it can return")]
     Removed(String),
-    #[error("tls: the client does not speak HTTP/1.1, and the server is still starting")]
-    NotYet,
     #[error("{0}")]
     Origin(#[from] OriginError),
 }
@@ -117,7 +115,7 @@ impl Acceptor {
     }
 
     /// Runs the handshake with `remote` within a timeout. The second value is an error from reloading changed
-    /// files, for the log. With `pages_only`, clients of gRPC get no answer.
+    /// files, for the log. With `pages_only`, it offers only HTTP/1.1.
     pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         self: &Arc<Self>,
         stream: S,
@@ -128,11 +126,11 @@ impl Acceptor {
         let loaded = self.refreshed().await;
         let reload_error = self.files.unreported_error();
         let handshake = async {
-            let stream = if pages_only {
-                accept_http1(&loaded.tls.config, stream).await?
-            } else {
-                accept_or_linger(&loaded.tls.config, stream).await?
-            };
+            let mut config = Arc::clone(&loaded.tls.config);
+            if pages_only {
+                Arc::make_mut(&mut config).alpn_protocols = vec![b"http/1.1".to_vec()];
+            }
+            let stream = accept_or_linger(&config, stream).await?;
             self.identify(stream, remote, &loaded).await
         };
         let result = timeout(time_limit, handshake).await.unwrap_or(Err(HandshakeError::Timeout));
@@ -216,22 +214,6 @@ async fn accept_or_linger<S: AsyncRead + AsyncWrite + Unpin>(
             timeout(LINGER, tokio::io::copy(&mut stream.take(LINGER_BYTES), &mut tokio::io::sink())).await;
     }
     Err(error)
-}
-
-/// A client of gRPC takes a completed handshake as a sign that the server works, and would send its calls here.
-async fn accept_http1<S: AsyncRead + AsyncWrite + Unpin>(
-    config: &ServerConfig,
-    stream: S,
-) -> Result<TlsStream<S>, HandshakeError> {
-    const HTTP1: &[u8] = b"http/1.1";
-    let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
-    if start.client_hello().alpn().is_some_and(|mut offered| !offered.any(|name| name == HTTP1)) {
-        tokio::time::sleep(HANDSHAKE_TIMEOUT / 2).await;
-        return Err(HandshakeError::NotYet);
-    }
-    let mut config = config.clone();
-    config.alpn_protocols = vec![HTTP1.to_vec()];
-    Ok(start.into_stream(Arc::new(config)).await?)
 }
 
 fn watch(tls: ServerTls, side: TlsSide, listen: &Listen) -> Result<Watched<Loaded>, TlsError> {

@@ -14,7 +14,7 @@ use http2::PREFACE;
 use telemetry::log;
 use tokio::{
     io::AsyncReadExt,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
 
 use crate::{
@@ -123,10 +123,8 @@ async fn answer<A: App>(thread: Rc<Thread>, app: Rc<A>, peer: Rc<Peer>, socket: 
         return;
     };
     match (is_http2, peer.traffic) {
-        // Without the server's settings, a client of gRPC does not count the connection as ready.
-        (true, _) if pages_only => {
-            until_stop(&thread, sleep(HANDSHAKE_TIMEOUT / 2)).await;
-        }
+        // Only a client that offers no protocol in its TLS handshake gets here; see `held`.
+        (true, _) if pages_only => {}
         // Web pages use HTTP/2 only where ALPN can select it.
         (true, Traffic::Http | Traffic::Metrics) if !peer.secure => {}
         (true, Traffic::Peer) | (false, Traffic::Grpc) => {}

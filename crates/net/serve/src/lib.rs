@@ -52,6 +52,7 @@ pub mod handshakes;
 pub mod head;
 mod header_timeout;
 mod heartbeat;
+mod held;
 mod http1;
 mod http2_page;
 mod idle;

@@ -23,6 +23,7 @@ use tokio::{
 use crate::{
     acceptor::Acceptor,
     config::{Address, Listener, Notice, Traffic},
+    held::Held,
     pause::Pause,
     thread::Phase,
 };
@@ -219,6 +220,8 @@ pub(crate) struct Purpose {
     pub(crate) mixed: bool,
     /// See [`crate::Sockets::for_pages`].
     pub(crate) pages_only: bool,
+    /// Shared by all handles of the listener.
+    pub(crate) held: Held,
 }
 
 /// Accepts connections and assigns each to the thread that has the fewest connections.
@@ -235,8 +238,8 @@ enum Socket {
 }
 
 impl Dispatcher {
-    /// Accepts connections of one listener until a shutdown begins.
-    pub(crate) async fn run(self: Rc<Self>, index: usize, listening: Listening) {
+    /// Accepts connections of one listener until a shutdown begins, beginning with those that are `held`.
+    pub(crate) async fn run(self: Rc<Self>, index: usize, listening: Listening, held: Held) {
         let (socket, _file) = match listening {
             Listening::Tcp(listener) => (TcpListener::from_std(listener).map(Socket::Tcp), None),
             Listening::Unix(listener, file) => {
@@ -251,17 +254,22 @@ impl Dispatcher {
         tokio::select! {
             // An error means that the server has stopped.
             _ = phase.wait_for(|phase| *phase >= Phase::Draining) => {}
-            () = self.accept_all(index, &socket) => {}
+            () = self.accept_all(index, &socket, held) => {}
         }
     }
 
-    async fn accept_all(&self, listener: usize, socket: &Socket) {
+    async fn accept_all(&self, listener: usize, socket: &Socket, held: Held) {
         let mut failures = Failures { pause: RETRY_PAUSE, reported: None };
+        let mut held = held.take().into_iter();
         for accepted in 1_usize.. {
             if accepted.is_multiple_of(CONNECTIONS_PER_POLL) {
                 Pause::take().await;
             }
-            match self.accept(socket).await {
+            let next = match held.next() {
+                Some(connection) => Ok(connection),
+                None => self.accept(socket).await,
+            };
+            match next {
                 Ok((socket, remote)) => {
                     failures.pause = RETRY_PAUSE;
                     // At most one connection per listener waits here for a permit; the others wait in the

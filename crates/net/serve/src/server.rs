@@ -257,7 +257,8 @@ impl NetworkThread {
             notify: Arc::clone(&shared.common.notify),
         });
         for (listener, socket) in sockets.into_iter().enumerate() {
-            helpers.spawn_local(Rc::clone(&dispatcher).run(listener, socket));
+            let held = shared.purposes[listener].held.clone();
+            helpers.spawn_local(Rc::clone(&dispatcher).run(listener, socket, held));
         }
         let mut phase = shared.phase.clone();
         let mut connections = JoinSet::new();
@@ -307,13 +308,19 @@ async fn serve_one<A: App>(
     _load: Load,
 ) {
     let Accepted { socket, remote, permit, .. } = accepted;
+    let Purpose { traffic, tls, mixed, pages_only, held } = purpose;
+    let connection = if pages_only {
+        Box::pin(held.unless_for_pages(socket, remote)).await
+    } else {
+        Some((socket, remote))
+    };
+    let Some((socket, remote)) = connection else { return };
     let socket = match socket {
         RawStream::Tcp(stream) => TcpStream::from_std(stream).map(Socket::Tcp),
         RawStream::Unix(stream) => UnixStream::from_std(stream).map(Socket::Unix),
     };
     // A socket that cannot be registered is closed.
     if let Ok(socket) = socket {
-        let Purpose { traffic, tls, mixed, pages_only } = purpose;
         let has_login = Rc::default();
         let incoming =
             Incoming { socket, remote, traffic, tls, mixed, pages_only, has_login: Rc::clone(&has_login) };

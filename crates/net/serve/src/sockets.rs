@@ -69,8 +69,8 @@ impl Sockets {
         })
     }
 
-    /// Like [`Sockets::try_clone`], for a server that speaks only HTTP/1.1. Clients of gRPC get no answer, as if nobody
-    /// accepted their connections, so that they keep to other servers.
+    /// Like [`Sockets::try_clone`], for a server that speaks only HTTP/1.1. Clients of gRPC get no answer until
+    /// that server has stopped, and one starts with these sockets.
     ///
     /// # Errors
     /// Fails if no file descriptor is left.
@@ -153,7 +153,13 @@ pub fn reserve(listen: &Listen) -> Result<Reserved, OpenError> {
         opened.push(index);
         sockets.listening.push(socket);
         sockets.addresses.push(bound);
-        sockets.purposes.push(Purpose { traffic: listener.traffic, tls, mixed: false, pages_only: false });
+        sockets.purposes.push(Purpose {
+            traffic: listener.traffic,
+            tls,
+            mixed: false,
+            pages_only: false,
+            held: Default::default(),
+        });
     }
     Ok(Reserved(sockets))
 }

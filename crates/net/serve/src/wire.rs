@@ -58,7 +58,7 @@ impl Socket {
 }
 
 /// The first byte of a TLS handshake (RFC 8446, 5.1).
-const HANDSHAKE: u8 = 0x16;
+pub(crate) const HANDSHAKE: u8 = 0x16;
 
 impl Socket {
     /// Whether the client's first byte begins a TLS handshake. The byte is not consumed. Fails if the connection ends
