@@ -64,12 +64,13 @@ impl World {
         };
         let id = request.header.as_ref().map_or(0, |header| header.id);
         self.raft.proposal(id, entry.index)?;
-        let put = request.put.as_ref().and_then(WriteId::of_put);
-        let write = put.or_else(|| request.txn.as_ref().and_then(WriteId::of_txn));
+        let write = WriteId::of_request(&request);
         let revision = self.history.model.revision;
         for lease in self.history.model.take(entry.index, Some(request)) {
             self.leases.revoked(lease, self.now)?;
         }
-        write.map_or(Ok(()), |write| self.fates.applied(write, self.history.model.revision > revision))
+        write.map_or(Ok(()), |write| {
+            self.fates.applied(write, entry.term, self.history.model.revision > revision)
+        })
     }
 }

@@ -179,12 +179,39 @@ impl World {
         let applied = self.raft.applied_by(self.machines[machine_index].id.0);
         let called = self.history.called(&ask, self.now, applied);
         let reader = reader.or_else(|| self.slow_reader(client, machine_index, &ask));
+        if self.options.hasty_clients
+            && client < self.options.clients
+            && let Some(write) = WriteId::of_ask(&ask)
+            && self.load.random.one_in(3)
+        {
+            let patience = *self.load.random.pick(&[MILLIS, 300 * MILLIS, 2 * SECOND]);
+            self.heap.plan(self.now + patience, Event::Leave { machine_index, write });
+        }
         let Some(life) = &mut self.machines[machine_index].life else { return };
         let pending = call(life.port.clone(), &who, ask.clone(), reader.clone());
         life.calls.push(OpenCall { client, who, ask, called, pending, reader });
         life.wake();
         self.poll(machine_index);
         self.touch(machine_index);
+    }
+
+    /// A client drops its call, and goes on with the next one.
+    pub(crate) fn leave(&mut self, machine_index: usize, write: WriteId) {
+        let Some(life) = &mut self.machines[machine_index].life else { return };
+        let Some(position) = life.calls.iter().position(|open| WriteId::of_ask(&open.ask) == Some(write))
+        else {
+            return;
+        };
+        let client = life.calls.remove(position).client;
+        life.wake();
+        // A leader that runs etcd may pass a proposal on to its successor.
+        let term =
+            life.stepped.figures().filter(|_| !self.options.mixed).map_or(u64::MAX, |figures| figures.term);
+        self.fates.left(write, term);
+        self.count("client left");
+        self.poll(machine_index);
+        self.touch(machine_index);
+        self.heap.plan(self.now + MILLIS, Event::Client { client });
     }
 
     /// Decides whether a client reads the reply to this call late, and when.
@@ -303,7 +330,7 @@ impl World {
 
     fn write_failed(&mut self, ask: &Ask, error: &node::Error) {
         match error {
-            node::Error::NoLeader if matches!(ask, Ask::Put(_)) => self.count("put refused without a leader"),
+            node::Error::Unproposed => self.count("write found no leader"),
             node::Error::QuotaExceeded(_) => self.count("refused by a limit"),
             node::Error::TooManyRequests => self.count("refused for lack of memory"),
             node::Error::AppliedButRowsGone | node::Error::AppliedButSortTooLarge => {
@@ -311,12 +338,7 @@ impl World {
             }
             _ => {}
         }
-        let id = match ask {
-            Ask::Put(put) => WriteId::of_put(put),
-            Ask::Txn(txn) => WriteId::of_txn(txn),
-            _ => None,
-        };
-        if let Some(id) = id.filter(|_| error.has_no_effect()) {
+        if let Some(id) = WriteId::of_ask(ask).filter(|_| error.has_no_effect()) {
             let checked = self.fates.refused(id, error);
             self.judge(checked);
         }

@@ -28,7 +28,7 @@ impl World {
                 Sent::Message(message) => {
                     let checked = self.raft.sent(&message);
                     self.judge(checked);
-                    let checked = self.check_hand_over(&message);
+                    let checked = self.check_hand_over(&message).and_then(|()| self.fates.sent(&message));
                     self.judge(checked);
                     let Some(to) = self.index_of(message.to) else { continue };
                     let [first, second] = self.network.arrivals(self.now, from, to, message.kind);
@@ -128,7 +128,6 @@ impl World {
             let id = self.machines[other].id;
             self.machines[one].set_clock(self.now);
             self.machines[one].set_reach(id, open);
-            self.machines[one].endpoint.set_down(id, !open && !is_cut);
         }
     }
 }

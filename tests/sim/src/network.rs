@@ -37,8 +37,6 @@ struct Post {
     announced: Option<Standing>,
     claimed: Option<FoundingClaim>,
     claims: BTreeMap<MemberId, Option<FoundingClaim>>,
-    /// The members that refuse connections.
-    down: BTreeSet<MemberId>,
     /// The round trip to each other member, and its standing.
     learned: BTreeMap<MemberId, (Duration, Option<Standing>)>,
     /// See [`Options::mixed`].
@@ -82,14 +80,6 @@ impl Endpoint {
         self.post().claims.insert(id, claim);
     }
 
-    pub(crate) fn set_down(&self, id: MemberId, is_down: bool) {
-        if is_down {
-            self.post().down.insert(id);
-        } else {
-            self.post().down.remove(&id);
-        }
-    }
-
     /// Sets whether `id` is reachable, and since when.
     pub(crate) fn set_active(&self, id: MemberId, since: Option<Instant>) {
         let mut post = self.post();
@@ -115,10 +105,6 @@ impl Peers for Endpoint {
 
     fn active_since(&self, id: MemberId) -> Option<Instant> {
         self.post().active.get(&id).copied()
-    }
-
-    fn is_down(&self, id: MemberId) -> bool {
-        self.post().down.contains(&id)
     }
 
     fn claim_founding(&self, claim: FoundingClaim) {

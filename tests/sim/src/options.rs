@@ -89,6 +89,8 @@ pub struct Options {
     pub small_memory: bool,
     /// Whether clients sometimes wait long before they read the rows of a large reply.
     pub slow_readers: bool,
+    /// Whether clients sometimes stop waiting for a write.
+    pub hasty_clients: bool,
     /// The lasting trouble at the end of the run.
     pub trial: Trial,
     /// Enables an incorrect method to find a cache's latest state: asking a single member. Never set by a
@@ -237,6 +239,7 @@ impl Options {
             small_steps: Random::stream(seed, "steps").one_in(2),
             small_memory: Random::stream(seed, "memory").one_in(4),
             slow_readers: Random::stream(seed, "readers").one_in(3),
+            hasty_clients: Random::stream(seed, "hasty").one_in(2),
             // Only larger clusters have members that reach the leader, but no quorum.
             trial: if members > 3 && Random::stream(seed, "links").one_in(2) {
                 Trial::PartialLinks
@@ -270,6 +273,7 @@ impl Options {
             small_steps: false,
             small_memory: false,
             slow_readers: false,
+            hasty_clients: false,
             encryption: Encryption::Off,
             membership: false,
             // Without users, because refused calls cost little.
@@ -325,6 +329,7 @@ impl Options {
             ("small-steps", self.small_steps),
             ("small-memory", self.small_memory),
             ("slow-readers", self.slow_readers),
+            ("hasty-clients", self.hasty_clients),
         ];
         let others = others.into_iter().filter(|(_, there)| *there).map(|(name, _)| name.to_string());
         others.chain(faults).chain(ops).collect()
@@ -348,6 +353,7 @@ impl Options {
             "small-steps" => self.small_steps = false,
             "small-memory" => self.small_memory = false,
             "slow-readers" => self.slow_readers = false,
+            "hasty-clients" => self.hasty_clients = false,
             _ => {
                 self.faults.retain(|kind| format!("{kind:?}") != part);
                 self.ops.retain(|(kind, _)| format!("{kind:?}") != part);

@@ -120,23 +120,22 @@ impl World {
         self.kill(machine_index);
     }
 
-    /// A write at a survivor waits for the others to return.
+    /// A write at a member that is cut off, or has survived alone, waits for the others to return.
     fn lose_quorum(&mut self) -> Checked {
         self.count("trial without a quorum");
         let count = self.machines.len();
         let survivor = self.chance.below(count as u64) as usize;
         let asked_at = self.now + 2 * SECOND + 3 * self.options.election_timeout();
-        for other in 1..=count.div_ceil(2) {
-            self.keep_down((survivor + other) % count, asked_at + SECOND);
+        if self.chance.one_in(2) {
+            self.isolate(survivor, asked_at + SECOND - self.now);
+        } else {
+            for other in 1..=count.div_ceil(2) {
+                self.keep_down((survivor + other) % count, asked_at + SECOND);
+            }
         }
         self.run_until(asked_at)?;
-        let time_limit = self.machines[survivor].config.request_timeout().as_nanos() as u64;
-        // If the members are back and elect no leader for a long time, it is not known any more that none of them serves.
-        let patience = time_limit.min(SECOND + 3 * self.options.election_timeout()) / 10 * 8;
         match self.ask(survivor, put("waited", "yes"))? {
-            Err(error @ Error::NoLeader) if self.now < asked_at + patience => {
-                violation(format!("no member can serve, but a write does not wait: {error}"))
-            }
+            Err(error @ Error::NoLeader) => violation(format!("a write does not wait for a leader: {error}")),
             _ => Ok(()),
         }
     }

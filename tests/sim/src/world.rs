@@ -9,8 +9,13 @@ use node::{PeerInput, stepping::Part};
 use crate::{
     backups::Backups,
     check::{
-        Checked, Violation, fates::FateChecks, history::History, leases::LeaseChecks, locks::LockChecks,
-        raft::RaftChecks, violation,
+        Checked, Violation,
+        fates::{FateChecks, WriteId},
+        history::History,
+        leases::LeaseChecks,
+        locks::LockChecks,
+        raft::RaftChecks,
+        violation,
     },
     encryption::Secrets,
     load::Load,
@@ -37,6 +42,8 @@ pub(crate) enum Event {
     Start { machine_index: usize },
     /// A client makes its next call.
     Client { client: usize },
+    /// A client stops waiting for this write, if it still does.
+    Leave { machine_index: usize, write: WriteId },
     /// Slow clients of a member read their replies.
     Readers { machine_index: usize },
     /// A watcher without a stream opens one, or a slow watcher reads its frames.
@@ -248,6 +255,7 @@ impl World {
             Event::PeerInput { machine_index, input } => self.push_input(machine_index, input),
             Event::Start { machine_index } => self.start(machine_index),
             Event::Client { client } => self.client(client),
+            Event::Leave { machine_index, write } => self.leave(machine_index, write),
             Event::Readers { machine_index } => self.release_readers(machine_index),
             Event::Watcher { watcher } => self.watcher(watcher),
             Event::Service => {

@@ -117,8 +117,14 @@ pub enum Mutant {
     HandOverToCutOff,
     /// A member that catches up counts the missed writes as a burst, and refuses further ones.
     BacklogCountsAsRate,
-    /// A member without a leader refuses writes although no other member can be serving.
-    RefusedWithoutAlternative,
+    /// A member without a leader refuses writes whose clients would wait for one.
+    RefusedEarly,
+    /// A write is proposed although its client has left.
+    AbandonedProposed,
+    /// A leader accepts a proposal that its receipt has already declared lost.
+    ClosedProposalTaken,
+    /// A write is proposed again before the entries that the leader's receipt names are applied.
+    ReceiptTooEarly,
     /// Leases expire only while the leader reaches all members.
     ExpiryAwaitsAll,
     /// A member that has no identity of its founding makes one up without asking the others.
@@ -127,7 +133,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Mutant; 55] = [
+    pub const ALL: [Mutant; 58] = [
         Mutant::AckBeforeSync,
         Mutant::IndexApart,
         Mutant::RevisionFromRows,
@@ -180,7 +186,10 @@ impl Mutant {
         Mutant::WholeLogAtStart,
         Mutant::HandOverToCutOff,
         Mutant::BacklogCountsAsRate,
-        Mutant::RefusedWithoutAlternative,
+        Mutant::RefusedEarly,
+        Mutant::AbandonedProposed,
+        Mutant::ClosedProposalTaken,
+        Mutant::ReceiptTooEarly,
         Mutant::ExpiryAwaitsAll,
         Mutant::FoundingOfOwn,
     ];

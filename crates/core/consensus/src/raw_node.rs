@@ -122,7 +122,7 @@ impl<S: LogStore> RawNode<S> {
     /// # Errors
     /// Returns `ProposalDropped`. An accepted proposal may still be lost.
     pub fn propose(&mut self, data: Bytes) -> Result<(), Error> {
-        self.propose_entries(vec![Entry { data, ..Entry::default() }], 0)
+        self.propose_entries(vec![Entry { data, ..Entry::default() }], 0, 0)
     }
 
     /// Proposes several entries together: they are sent in one append per follower and keep their order.
@@ -131,18 +131,23 @@ impl<S: LogStore> RawNode<S> {
     /// # Errors
     /// Returns `ProposalDropped`. Accepted proposals may still be lost.
     pub fn propose_batch(&mut self, batch: impl IntoIterator<Item = Bytes>) -> Result<(), Error> {
-        self.propose_entries(batch.into_iter().map(|data| Entry { data, ..Entry::default() }).collect(), 0)
+        self.propose_entries(batch.into_iter().map(|data| Entry { data, ..Entry::default() }).collect(), 0, 0)
     }
 
     /// Like [`RawNode::propose_batch`], but the entries get the current term or are lost: no member forwards them to a
     /// later leader. So if a caller applies an entry of a later term without having seen these entries, it may safely
-    /// propose them again. This requires support from the leader; upstream does not implement it.
+    /// propose them again. This requires support from the leader; upstream does not implement it. A follower's
+    /// message has `number` in its field `index`, which raft does not read.
     ///
     /// # Errors
     /// Returns `ProposalDropped`. Accepted proposals may still be lost.
-    pub fn propose_in_term(&mut self, batch: impl IntoIterator<Item = Bytes>) -> Result<(), Error> {
+    pub fn propose_in_term(
+        &mut self,
+        number: u64,
+        batch: impl IntoIterator<Item = Bytes>,
+    ) -> Result<(), Error> {
         let entries = batch.into_iter().map(|data| Entry { data, ..Entry::default() }).collect();
-        self.propose_entries(entries, self.current_term())
+        self.propose_entries(entries, self.current_term(), number)
     }
 
     /// Proposes a conf change. If it is not currently allowed, the leader replaces it with an empty entry.
@@ -150,16 +155,23 @@ impl<S: LogStore> RawNode<S> {
     /// # Errors
     /// Returns `ProposalDropped`. An accepted proposal may still be lost.
     pub fn propose_conf_change(&mut self, change: impl Into<AnyConfChange>) -> Result<(), Error> {
-        self.propose_entries(vec![change.into().to_entry()], 0)
+        self.propose_entries(vec![change.into().to_entry()], 0, 0)
     }
 
-    fn propose_entries(&mut self, entries: Vec<Entry>, term: u64) -> Result<(), Error> {
+    fn propose_entries(&mut self, entries: Vec<Entry>, term: u64, index: u64) -> Result<(), Error> {
         if entries.is_empty() {
             return Ok(());
         }
         let from = self.id();
         self.input(|raft| {
-            raft.step(Message { kind: MessageKind::Propose, from, term, entries, ..Message::default() })
+            raft.step(Message {
+                kind: MessageKind::Propose,
+                from,
+                term,
+                index,
+                entries,
+                ..Message::default()
+            })
         })
     }
 

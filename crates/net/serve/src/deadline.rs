@@ -14,7 +14,7 @@ use crate::thread::Thread;
 /// The time at which a call must end. Most calls end long before, so a connection needs only one timer for all
 /// of its calls. Calls that do not belong to an HTTP/2 connection have their own timer.
 pub struct Deadline {
-    at: Instant,
+    pub(crate) at: Instant,
     thread: Rc<Thread>,
     timer: Option<Pin<Box<Sleep>>>,
 }

@@ -56,6 +56,8 @@ pub struct Caller {
     pub internal: bool,
     /// The call is refused if it needs a leader, and the member has had none for long. Other calls may wait for one.
     pub fails_fast: bool,
+    /// When the client stops waiting. A write is not proposed after that.
+    pub deadline: Option<std::time::Instant>,
     /// Receives the user when the core identifies the caller, for the audit log. A later lookup would fail if the call
     /// itself has ended the token.
     pub judged_as: Option<Arc<OnceLock<String>>>,

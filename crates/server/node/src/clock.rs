@@ -43,6 +43,12 @@ impl Clock {
         }
     }
 
+    /// The inverse of [`Clock::instant`]. Earlier times count as zero.
+    pub(crate) fn moment(&self, instant: Instant) -> Moment {
+        let since = instant.saturating_duration_since(self.instant(Moment(0)));
+        Moment(u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
+    }
+
     /// The wall clock, in milliseconds since 1970. Only for ids and statistics, never for decisions.
     pub(crate) fn unix_ms(&self) -> u64 {
         match self {

@@ -12,7 +12,6 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod after_flush;
-mod alternatives;
 mod apply;
 mod apply_log;
 mod apply_queue;
@@ -97,7 +96,7 @@ use self::{
     meters::Meters,
     outbox::Outbox,
     persist::Persist,
-    proposals::{Proposals, Refusal},
+    proposals::{Proposals, Refusal, Waiter},
     read::Read,
     room::Room,
     watches::Watches,
@@ -179,7 +178,8 @@ impl Core {
 
     /// Runs one turn with all inputs that have arrived. Leaves `inputs` empty.
     pub(crate) fn turn(&mut self, inputs: &mut Vec<Input>) {
-        self.local.now = self.local.clock.now();
+        let last_turn = std::mem::replace(&mut self.local.now, self.local.clock.now());
+        leases::leave_out_pause(last_turn, &mut self.state, &self.local);
         self.proposals.room = None;
         self.barrier.begin_turn();
         self.state.store_mut().begin_reads();
@@ -208,7 +208,6 @@ impl Core {
             self.step_large_reads();
             self.outbox.flush();
         }
-        leases::turn_ended(&mut self.state, &self.local);
     }
 
     /// Whether no work has become due since the previous turn. Range requests create no work, unless they wait for the
@@ -225,7 +224,11 @@ impl Core {
             Input::Write { reply_to, caller, draft } => self.write(reply_to, caller, draft),
             Input::Call { reply_to, caller, request } => self.call(reply_to, caller, request),
             Input::RangeDropped(id) => self.large_reads.ranges.forget(id),
-            Input::CallDropped(reply_to) => self.large_reads.abandon(reply_to, &mut self.outbox),
+            Input::CallDropped(reply_to) => {
+                self.proposals.gone.insert(reply_to);
+                self.large_reads.abandon(reply_to, &mut self.outbox);
+            }
+            Input::DroppedCallEnded(reply_to) => _ = self.proposals.gone.remove(&reply_to),
             Input::ReadFailed(reason) => self.damaged(&reason),
             Input::PortOpened(port, mailbox) => self.outbox.register(port, mailbox),
             Input::WatchOpened { port, stream, caller } => {
@@ -285,7 +288,7 @@ impl Core {
     fn write(&mut self, reply_to: ReplyTo, caller: MaybeCaller, draft: Draft) {
         match self.identify(&caller) {
             Ok(_) if self.fails_fast(&caller) => self.outbox.reply(reply_to, Err(Error::NoLeader)),
-            Ok(Identity::Known(subject)) => self.propose(reply_to, draft, subject),
+            Ok(Identity::Known(subject)) => self.propose(reply_to, &caller, draft, subject),
             Ok(Identity::Later(index)) => {
                 let write = Unidentified::Write(Box::new((reply_to, caller, draft)));
                 self.identities.wait(index, write, self.local.deadline());
@@ -295,7 +298,7 @@ impl Core {
     }
 
     /// Proposes an operation for a client, which gets its answer when the entry is applied.
-    fn propose(&mut self, reply_to: ReplyTo, draft: Draft, subject: Subject) {
+    fn propose(&mut self, reply_to: ReplyTo, caller: &MaybeCaller, draft: Draft, subject: Subject) {
         let Core { raft, state, persist, journal, local, proposals, limits, .. } = self;
         if let Some(risks) = &draft.risks
             && let Err(error) =
@@ -319,11 +322,12 @@ impl Core {
             }
         }
         let room = *proposals.room.get_or_insert_with(|| Room::now(raft, state, persist, journal, local));
-        let refusal = match proposals.offer(draft, &subject, reply_to, room, local) {
-            Ok(id) if is_checked => return limits.quotas.proposed(id, &subject.user),
-            Ok(_) => return,
-            Err(refusal) => refusal,
-        };
+        let refusal =
+            match proposals.offer(draft, &subject, Waiter::new(reply_to, caller, local), room, local) {
+                Ok(id) if is_checked => return limits.quotas.proposed(id, &subject.user),
+                Ok(_) => return,
+                Err(refusal) => refusal,
+            };
         if is_checked {
             limits.quotas.withdraw();
         }

@@ -55,8 +55,8 @@
 //!   the leader's HTTP endpoints for peers. An expired lease is revoked by a proposal of the leader.
 //! - **a lost leader**: `peer` reports refused connections, `core/silence.rs` measures how long the leader has been
 //!   silent → `core/succession.rs` lets the followers campaign one after another → `core/proposals/fate.rs`
-//!   proposes lost writes again. `core/outage.rs` refuses calls if no leader is elected, and `core/alternatives.rs`
-//!   finds that other members may be serving (`docs/failover.md`).
+//!   proposes lost writes again. `core/outage.rs` reports it if no leader is elected (`docs/failover.md`).
+//! - **a broken connection to the leader**: `core/proposals/receipts.rs` finds the writes that have not arrived.
 //! - **a slow reader**: `core/ranges.rs` detaches its rows from the key index when a compaction waits for it →
 //!   `core/loans.rs` recalls its snapshot if writes need the pages.
 //! - **the identity of a founding**: `boot/claim.rs` → `core/founding.rs` → `peer`, which refuses other foundings.

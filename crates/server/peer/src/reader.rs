@@ -107,7 +107,6 @@ pub(crate) async fn run(shared: Arc<Shared>, peer: Arc<Peer>, stream: Stream) {
                 (shared.config.deliver)(PeerInput::Refused(peer.id));
             }
         }
-        peer.status.set_down(refusing.len() >= peer.picker.pick_all().len());
         pause = DIAL_INTERVAL.min(2 * pause);
         match dialed {
             Ok(opened) => {

@@ -33,8 +33,6 @@ pub(crate) struct Status {
     legacy_tokens: AtomicBool,
     /// One bit per stream from the member: set when the stream opens, cleared when a reconnection is refused.
     streams: AtomicU8,
-    /// Whether all its addresses have refused the last dials.
-    is_down: AtomicBool,
     /// What it has last said about its founding, and when it was asked.
     founding: Mutex<Option<(FoundingClaim, Instant)>>,
     /// Why it has refused the last dial.
@@ -53,7 +51,6 @@ impl Status {
             location: Mutex::default(),
             legacy_tokens: AtomicBool::new(false),
             streams: AtomicU8::new(0),
-            is_down: AtomicBool::new(false),
             founding: Mutex::default(),
             rejection: Mutex::default(),
         }
@@ -108,15 +105,6 @@ impl Status {
     pub(crate) fn refused(&self, stream: Stream) -> bool {
         let bit = 1 << stream as u8;
         self.streams.fetch_and(!bit, Ordering::Relaxed) == bit
-    }
-
-    /// See [`node::Peers::is_down`].
-    pub(crate) fn is_down(&self) -> bool {
-        self.is_down.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_down(&self, is_down: bool) {
-        self.is_down.store(is_down, Ordering::Relaxed);
     }
 
     /// See [`node::Peers::founding`]. An open stream shows that the member knows this one.

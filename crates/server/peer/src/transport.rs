@@ -137,10 +137,6 @@ impl Peers for Transport {
         self.shared.peer(id.0)?.status.active_since()
     }
 
-    fn is_down(&self, id: MemberId) -> bool {
-        self.shared.peer(id.0).is_some_and(|peer| peer.status.is_down())
-    }
-
     fn claim_founding(&self, claim: FoundingClaim) {
         self.shared.founding.set(claim);
     }

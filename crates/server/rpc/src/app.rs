@@ -2,7 +2,6 @@
 
 use std::{rc::Rc, time::Duration};
 
-use node::Outage;
 use serve::{Answer, App, Peer, RequestBody, Routes};
 use tokio::{
     sync::watch,
@@ -49,9 +48,6 @@ impl Thread {
             let seen = *self.outage.borrow();
             let outage = self.member.summary.outages().changed(seen).await;
             self.outage.send_replace(outage);
-            if outage == Some(Outage::NoLeader) {
-                self.leaderless.send_modify(|count| *count += 1);
-            }
         }
     }
 }
@@ -100,8 +96,9 @@ async fn watch_leader(summary: Summary, election_timeout: Duration, lost: watch:
     let pause = election_timeout.max(Duration::from_millis(2));
     loop {
         summary.has_leader().changed(true).await;
-        // etcd checks periodically, so on average its first check comes half a period after the leader is lost.
-        sleep(pause / 2).await;
+        // etcd gives up on its leader later than we do, and then checks periodically. It ends these streams three to five
+        // election timeouts after the fault, and a client that must list everything again gains nothing from an earlier end.
+        sleep(pause * 3 / 2).await;
         let mut without = 0;
         while summary.leader().is_none() {
             without += 1;

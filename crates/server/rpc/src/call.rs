@@ -2,6 +2,7 @@
 
 mod fate;
 mod open;
+mod pass_on;
 mod queue;
 mod reply;
 mod request;
@@ -19,6 +20,7 @@ use tokio::time::Instant;
 pub(crate) use self::{
     fate::{Failure, Unproposed},
     open::Opening,
+    pass_on::PassedOn,
     request::{Form, decode_next},
 };
 use crate::{
@@ -67,6 +69,8 @@ pub(crate) struct Call {
     /// Whether the request may change anything.
     pub(crate) writes: bool,
     needs_leader: bool,
+    /// See [`Head::repeats_refused`].
+    repeats_refused: bool,
     /// The interval at which a watch stream receives its events.
     pub(crate) gather: Option<Duration>,
     /// The client's API version; `None` if the header is not valid text.
@@ -133,6 +137,11 @@ impl Call {
     /// Passes the identity of the caller to the handler.
     pub(crate) fn take_caller(&mut self) -> Caller {
         self.caller.take().map_or_else(Caller::default, |caller| *caller)
+    }
+
+    /// Like [`Call::take_caller`], with the deadline of a write. Not for work that must go on after the call.
+    pub(crate) fn take_writer(&mut self) -> Caller {
+        Caller { deadline: self.exchange.deadline().filter(|_| self.writes), ..self.take_caller() }
     }
 
     /// `host:port` of the client.

@@ -68,9 +68,6 @@ impl Forward {
         let attempts = async {
             loop {
                 match summary.leader() {
-                    None if summary.refuses_early() => {
-                        return Err(Reason::NoLeader);
-                    }
                     None => {}
                     Some(leader) if leader == self.member_id => {
                         let before = is_unanswered.replace(true);

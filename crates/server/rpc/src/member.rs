@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// A client of the running member, for one network thread. Futures may be dropped at any time. That discards
-/// the answer, but does not cancel the proposal.
+/// the answer, and a write that is not proposed by then never will be.
 #[derive(Clone)]
 pub struct MemberClient {
     pub(crate) port: Port,

@@ -117,7 +117,7 @@ async fn unary<Q: Message + Name + Default, P: Message, E: Into<Reason>>(
         let request = call.unary_request().await.map_err(|end| unproposed.refuse(end))?;
         call.admit(call.method == Method::Status).map_err(|reason| unproposed.refuse(reason))?;
         let request = checked(request, check).map_err(|reason| unproposed.refuse(reason))?;
-        let caller = call.take_caller();
+        let caller = call.take_writer();
         let proposed = unproposed.propose();
         let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
         let reply = answer.map_err(|error| proposed.verdict(error))?;
@@ -145,7 +145,7 @@ async fn streamed<Q: Message + Name + Default, P: Message>(
         check(request)
     };
     let request = checked(request, check).map_err(|reason| unproposed.refuse(reason))?;
-    let caller = call.take_caller();
+    let caller = call.take_writer();
     let proposed = unproposed.propose();
     let answer = call.exchange.wait(pin!(run(&call.thread.member.port, caller, request))).await?;
     let framed = match answer.map_err(|error| proposed.verdict(error))? {
@@ -192,7 +192,7 @@ fn propose(
     put: EncodedPut,
 ) -> Result<impl Future<Output = Result<PutResponse, node::Error>> + use<>, Reason> {
     let checked = call.admit(false).and_then(|()| validate::encoded_put(&put));
-    let caller = call.take_caller();
+    let caller = call.take_writer();
     let answer = checked.map(|()| call.thread.member.port.put_encoded(caller, &put));
     call.keep_request(put.into_message());
     answer

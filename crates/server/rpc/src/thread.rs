@@ -1,6 +1,10 @@
 //! State shared by the calls of one network thread.
 
-use std::{cell::Cell, rc::Rc, sync::Arc};
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+    sync::Arc,
+};
 
 use node::Outage;
 use serve::exchange::Cut;
@@ -10,6 +14,7 @@ use tokio::{
 };
 
 use crate::{
+    call::PassedOn,
     config::Common,
     errors::Reason,
     fairness::Queues,
@@ -40,6 +45,7 @@ pub(crate) struct Thread {
     /// Memory for a short reply. Only the call that is being polled uses it.
     pub(crate) spare: Cell<Vec<u8>>,
     pub(crate) queues: Queues,
+    pub(crate) passed_on: RefCell<PassedOn>,
     pub(crate) connection_watchers: ConnectionWatchers,
     pub(crate) unread_bodies: UnreadBodies,
     /// Has [`KEY_READS_MAX`] permits, and is never closed.
@@ -59,6 +65,7 @@ impl Thread {
             leaderless: watch::Sender::new(0),
             late_since: Cell::new((Instant::now(), None)),
             spare: Cell::default(),
+            passed_on: RefCell::default(),
             connection_watchers: ConnectionWatchers::default(),
             unread_bodies: UnreadBodies::default(),
             key_reads: Arc::new(Semaphore::new(KEY_READS_MAX)),
@@ -78,21 +85,35 @@ impl Thread {
         since.is_some_and(|since| started < since)
     }
 
-    /// Ends a stream on shutdown. If the client requires a leader, also ends it when there is no leader.
-    pub(crate) fn stream_cut(&self, needs_leader: bool) -> Cut {
+    /// Ends a stream on shutdown. If the client requires a leader, also ends it when there is no leader. A stream that
+    /// `renews` leases then ends early, so that its client can renew them at another member in time.
+    pub(crate) fn stream_cut(&self, needs_leader: bool, renews: bool) -> Cut {
         let net = Rc::clone(&self.net);
         let mut leaderless = self.leaderless.subscribe();
+        let mut outage = self.outage.subscribe();
         Box::pin(async move {
             let leader_lost = async {
-                if needs_leader && leaderless.changed().await.is_ok() {
-                    return Reason::NoLeader;
-                }
-                std::future::pending().await
+                let is_lost = needs_leader
+                    && tokio::select! {
+                        changed = leaderless.changed() => changed.is_ok(),
+                        Ok(()) = leader_outage(&mut outage), if renews => true,
+                    };
+                if is_lost { Reason::NoLeader } else { std::future::pending().await }
             };
             tokio::select! {
                 () = net.draining() => Reason::Stopped.status(),
                 reason = leader_lost => reason.status(),
             }
         })
+    }
+}
+
+/// Waits until the member begins to report that it has no leader.
+async fn leader_outage(outage: &mut watch::Receiver<Option<Outage>>) -> Result<(), watch::error::RecvError> {
+    loop {
+        outage.changed().await?;
+        if *outage.borrow() == Some(Outage::NoLeader) {
+            return Ok(());
+        }
     }
 }

@@ -68,7 +68,7 @@ pub enum Error {
     /// The leader changed while a read was being confirmed.
     #[error("leader changed")]
     LeaderChanged,
-    /// The request timed out while waiting for a leader, so the proposal was never made.
+    /// The request timed out while it waited for a leader, or its client left. It has had no effect, and will have none.
     #[error("context deadline exceeded")]
     Unproposed,
     /// No quorum answered in time.

@@ -33,7 +33,6 @@ pub struct Summary {
     leader: AtomicU64,
     has_leader: Signal<bool>,
     handing_over: AtomicBool,
-    refuses_early: AtomicBool,
     term: AtomicU64,
     committed: AtomicU64,
     applied: AtomicU64,
@@ -85,17 +84,6 @@ impl Summary {
 
     pub(crate) fn set_handing_over(&self, is_handing_over: bool) {
         self.handing_over.store(is_handing_over, Ordering::Relaxed);
-    }
-
-    /// Whether this member has had no leader for long, while others may be serving. Calls should then not wait for one.
-    pub fn refuses_early(&self) -> bool {
-        self.refuses_early.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_refuses_early(&self, refuses: bool) {
-        if self.refuses_early() != refuses {
-            self.refuses_early.store(refuses, Ordering::Relaxed);
-        }
     }
 
     /// Raft's term.

@@ -45,8 +45,11 @@ pub(crate) enum Input {
     WatchClosed { stream: StreamId },
     /// The caller of a large range is gone, so the remaining rows are not needed.
     RangeDropped(RangeId),
-    /// A caller is gone before its answer, so a large read need not continue.
+    /// A caller is gone before its answer: its write must not be proposed, and its large read need not continue.
     CallDropped(ReplyTo),
+    /// The port has received the answer for such a caller. The core cannot tell, because that answer may have crossed
+    /// [`Input::CallDropped`].
+    DroppedCallEnded(ReplyTo),
     /// A network thread could not read a row that it had to send.
     ReadFailed(String),
     /// A network thread has opened a port.

@@ -43,11 +43,6 @@ pub trait Peers: Send {
     /// The time since which that member has been reachable; `None` while it is not.
     fn active_since(&self, id: MemberId) -> Option<Instant>;
 
-    /// Whether all addresses of that member refuse connections, so that its process is probably not running.
-    fn is_down(&self, _id: MemberId) -> bool {
-        false
-    }
-
     /// Tells the other members of this one's founding. From now on, nothing is exchanged with those of another.
     fn claim_founding(&self, _claim: FoundingClaim) {}
 

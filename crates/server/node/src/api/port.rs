@@ -52,11 +52,11 @@ pub(crate) type ReplyBox = Arc<Mailbox<Delivery>>;
 
 /// Identifies a port of the member. Calls carry this number instead of the mailbox; otherwise the network thread
 /// and the core would both update the mailbox's reference count on every call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PortId(u64);
 
 /// The receiver of the answer to a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ReplyTo {
     pub(crate) port: PortId,
     pub(crate) slot: SlotId,
@@ -341,6 +341,7 @@ impl Port {
                             slots.fill(slot, answer)
                         } else {
                             shared.abandoned.borrow_mut().answered(slot);
+                            shared.post_report(Input::DroppedCallEnded(ReplyTo { port: shared.id, slot }));
                             shared.abandon(answer);
                             None
                         }
@@ -392,7 +393,7 @@ impl Port {
     }
 }
 
-/// A call in progress. Dropping it discards the answer, but does not cancel the proposal.
+/// A call in progress. Dropping it discards the answer. A write that is not proposed by then never will be.
 pub(super) struct Call {
     shared: Rc<Shared>,
     slot: SlotId,

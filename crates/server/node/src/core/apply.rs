@@ -96,7 +96,7 @@ impl Core {
             match then {
                 AfterApply::Promote(id) => {
                     let change = member_changes::promote(id, &self.raft, self.contact());
-                    self.propose_change(reply_to, change);
+                    self.propose_change(reply_to, &None, change);
                 }
                 AfterApply::Read(read) => {
                     let (caller, read) = *read;

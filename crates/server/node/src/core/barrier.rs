@@ -8,7 +8,7 @@ use types::{
     mutant::{self, Mutant},
 };
 
-use super::{Raft, local::Local, read::Read, request_id::RequestIds};
+use super::{Raft, read::Read, request_id::RequestIds};
 use crate::api::{MaybeCaller, port::ReplyTo};
 
 /// An unanswered round is retried after this time, with a new id.
@@ -133,14 +133,6 @@ impl ReadBarrier {
     /// When the last confirmed round began. If this member is the leader, no successor had been elected by then.
     pub(super) fn confirmed_at(&self) -> Option<Moment> {
         self.confirmed_at
-    }
-
-    /// When the first of the waiting reads arrived.
-    pub(super) fn oldest(&self, local: &Local) -> Option<Moment> {
-        let confirmed = self.confirmed.iter().flat_map(|(_, reads)| reads);
-        let asked = self.round.iter().flat_map(|round| &round.reads);
-        let deadline = confirmed.chain(asked).chain(&self.waiting).next()?.deadline;
-        Some(Moment(deadline.0 - local.config.request_timeout().as_nanos() as u64))
     }
 
     /// Takes the reads of the oldest confirmed round if its index is applied.

@@ -15,6 +15,7 @@ use super::{
     identity::{Identity, Unidentified, judge, judge_read},
     leases::{self, RenewAfter},
     maintenance, member_changes,
+    proposals::Waiter,
     raft::lags,
     read::Read,
 };
@@ -149,18 +150,18 @@ impl Core {
             }
             Request::Compact(compaction) => {
                 let compaction = judged!(compaction);
-                self.propose(reply_to, Draft::new(compaction), subject);
+                self.propose(reply_to, &caller, Draft::new(compaction), subject);
             }
             Request::LeaseGrant(grant) => {
                 let mut grant = judged!(grant);
                 if grant.id == 0 {
                     grant.id = self.proposals.new_lease_id();
                 }
-                self.propose(reply_to, Draft::new(grant), subject);
+                self.propose(reply_to, &caller, Draft::new(grant), subject);
             }
             Request::LeaseRevoke(revoke) => {
                 let revoke = judged!(revoke);
-                self.propose(reply_to, Draft::new(revoke), subject);
+                self.propose(reply_to, &caller, Draft::new(revoke), subject);
             }
             Request::LeaseKeepAlive(renew) => {
                 let renew = judged!(renew);
@@ -188,15 +189,15 @@ impl Core {
             }
             Request::MemberAdd(add) => {
                 let change = member_changes::add(&judged!(add), self.contact());
-                self.propose_change(reply_to, change);
+                self.propose_change(reply_to, &caller, change);
             }
             Request::MemberRemove(remove) => {
                 let change = member_changes::remove(MemberId(judged!(remove).id), self.contact());
-                self.propose_change(reply_to, change);
+                self.propose_change(reply_to, &caller, change);
             }
             Request::MemberUpdate(update) => {
                 let change = member_changes::update(judged!(update));
-                self.propose_change(reply_to, change);
+                self.propose_change(reply_to, &caller, change);
             }
             Request::MemberPromote(promote) => {
                 let id = MemberId(judged!(promote).id);
@@ -204,11 +205,11 @@ impl Core {
                     return self.after_apply(reply_to, AfterApply::Promote(id));
                 }
                 let change = member_changes::promote(id, &self.raft, self.contact());
-                self.propose_change(reply_to, change);
+                self.propose_change(reply_to, &caller, change);
             }
             Request::Alarm(alarm) => {
                 let alarm = judged!(alarm);
-                self.propose(reply_to, Draft::new(alarm), subject);
+                self.propose(reply_to, &caller, Draft::new(alarm), subject);
             }
             Request::Status(status) => {
                 judged!(status);
@@ -259,10 +260,10 @@ impl Core {
                     password: String::new(),
                     simple_token: login.token_prefix,
                 };
-                self.propose(reply_to, Draft::new(authenticate), Subject::default());
+                self.propose(reply_to, &caller, Draft::new(authenticate), Subject::default());
             }
             Request::Auth(call) => match check_new_name(&call) {
-                Ok(()) => self.propose(reply_to, Draft::new(call), subject),
+                Ok(()) => self.propose(reply_to, &caller, Draft::new(call), subject),
                 Err(rejection) => self.outbox.reply(reply_to, Err(Rejection::Auth(rejection).into())),
             },
         }
@@ -309,7 +310,12 @@ impl Core {
     }
 
     /// Proposes a change of membership if its check succeeded. The client gets its answer when it is applied.
-    pub(super) fn propose_change(&mut self, reply_to: ReplyTo, change: Result<cluster::Change, Error>) {
+    pub(super) fn propose_change(
+        &mut self,
+        reply_to: ReplyTo,
+        caller: &MaybeCaller,
+        change: Result<cluster::Change, Error>,
+    ) {
         let gauge = self.persist.gauge();
         match change {
             Ok(_) if gauge.level() >= crate::space::Level::Starved => {
@@ -318,7 +324,7 @@ impl Core {
             }
             Ok(change) => {
                 let committed = self.raft.basic_status().hard_state.commit;
-                self.proposals.push_change(change, reply_to, committed, &self.local);
+                self.proposals.push_change(change, Waiter::new(reply_to, caller, &self.local), committed);
             }
             Err(error) => self.outbox.reply(reply_to, Err(error)),
         }

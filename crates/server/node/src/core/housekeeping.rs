@@ -25,6 +25,7 @@ impl Core {
                     self.leadership.silence.duration(now) < self.local.config.election_timeout() / 2;
                 self.limits.catching_up.tick(is_in_touch, self.state.applied(), &self.local);
             }
+            self.proposals.repeat_undelivered(self.state.applied());
             self.announce_standing();
             self.leadership.yield_to_better(&mut self.raft, &self.state, contact);
         }

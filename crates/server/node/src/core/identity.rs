@@ -169,13 +169,6 @@ impl Identities {
         late.map(|(_, waiting)| waiting.caller).collect()
     }
 
-    /// Takes the calls that wait for their token. Watch streams keep waiting.
-    pub(super) fn take_calls(&mut self) -> impl Iterator<Item = ReplyTo> {
-        let calls =
-            self.waiting.extract_if(.., |_, waiting| !matches!(waiting.caller, Unidentified::Watch(_)));
-        calls.filter_map(|(_, waiting)| waiting.caller.reply_to())
-    }
-
     /// Takes all calls that wait.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = ReplyTo> {
         let waiting = std::mem::take(&mut self.waiting).into_values().map(|waiting| waiting.caller);

@@ -7,7 +7,6 @@ use types::{MemberId, Moment};
 
 use super::{
     Raft,
-    alternatives::Alternatives,
     contact::Contact,
     first_election::FirstElection,
     local::Local,
@@ -31,15 +30,12 @@ pub(super) struct Leadership {
     pub(super) silence: Silence,
     succession: Succession,
     stall: Stall,
-    pub(super) alternatives: Alternatives,
     pub(super) transfers: Transfers,
     pub(super) preference: Preference,
     /// Until then, the lack of a leader is taken to be part of a hand-over.
     hand_over_ends: Option<Moment>,
     /// Why this member cannot serve.
     pub(super) outage: Option<Outage>,
-    /// Whether this member's stalled disk has kept calls waiting while the other members made progress.
-    pub(super) is_left_behind: bool,
 }
 
 impl Leadership {
@@ -50,12 +46,10 @@ impl Leadership {
             silence: Silence::default(),
             succession: Succession::default(),
             stall: Stall::default(),
-            alternatives: Alternatives::default(),
             transfers: Transfers::default(),
             preference: Preference::default(),
             hand_over_ends: None,
             outage: None,
-            is_left_behind: false,
         }
     }
 
@@ -77,9 +71,6 @@ impl Leadership {
         let may_lead = stall::disk_stalled(journal, contact.local).is_none();
         self.succession.look(raft, &mut self.silence, may_lead, contact);
         self.first_election.hasten(raft, contact);
-        if ticks > 0 && raft.leader() == 0 {
-            self.alternatives.tick(contact);
-        }
         ticks > 0
     }
 

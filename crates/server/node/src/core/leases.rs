@@ -31,9 +31,8 @@ use crate::api::{Error, call::Reply, port::ReplyTo};
 const EXPIRED_PER_LOOK: usize = 500;
 /// Checkpoints in one entry (contract/semantics.md 6.9).
 const CHECKPOINTS_PER_ENTRY: usize = 1000;
-/// Maximum time per turn that counts against lease TTLs. This much always counts, so that leases still expire when
-/// long turns follow each other.
-const TURN_COUNTED_MAX: Duration = Duration::from_millis(100);
+/// How late a turn may begin without counting as a pause.
+const DELAY_COUNTED_MAX: Duration = Duration::from_millis(100);
 
 /// Renewals that must wait for an entry.
 #[derive(Debug, Default)]
@@ -117,14 +116,12 @@ pub(super) fn needs_entries(request: &LeaseKeepAliveRequest, state: &State, loca
     !local.config.fast_lease_keep_alive || !state.leases().contains(LeaseId(request.id))
 }
 
-/// Must be called at the end of each turn. On a starved CPU, a turn can take seconds. Renewals that arrive meanwhile
-/// have to wait, as do the answers of the turn itself, so time beyond `TURN_COUNTED_MAX` does not count against lease
-/// deadlines.
-pub(super) fn turn_ended(state: &mut State, local: &Local) {
-    if state.leases().is_primary() {
-        let took = local.clock.now().since(local.now);
-        state.leases_mut().leave_out(took.saturating_sub(TURN_COUNTED_MAX));
-    }
+/// Must be called at the beginning of each turn. A leader runs a turn at least once per tick, unless its process is
+/// paused or a turn takes very long. Renewals have to wait meanwhile, so that time does not count against leases. Each turn
+/// still counts a little, so that a dead client's lease expires even if one pause follows another.
+pub(super) fn leave_out_pause(last_turn: Moment, state: &mut State, local: &Local) {
+    let pause = local.now.since(last_turn).saturating_sub(local.config.tick + DELAY_COUNTED_MAX);
+    state.leases_mut().leave_out(pause);
 }
 
 /// The lease operations that the leader must propose now: revocations of expired leases, and checkpoints.

@@ -2,9 +2,10 @@
 
 mod fate;
 mod late;
+mod receipts;
 mod waiter;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use cluster::Change;
@@ -16,8 +17,8 @@ use types::{
     mutant::{self, Mutant},
 };
 
-pub(super) use self::waiter::{Doubt, Executed};
-use self::{fate::Fates, waiter::Waiter};
+pub(super) use self::waiter::{Doubt, Executed, Waiter};
+use self::{fate::Fates, receipts::Receipts};
 use super::{
     Raft,
     change_queue::ChangeQueue,
@@ -83,6 +84,9 @@ pub(super) struct Proposals {
     /// When raft last learned of a new leader.
     leader_known_since: Moment,
     fates: Fates,
+    pub(super) receipts: Receipts,
+    /// The calls whose clients have left, until their ports have the answers. The request may wait elsewhere in the core.
+    pub(super) gone: BTreeSet<ReplyTo>,
     pub(super) space_alarm: SpaceAlarm,
     /// Changes of membership that raft does not have yet.
     pub(super) changes: ChangeQueue,
@@ -102,6 +106,8 @@ impl Proposals {
             waiting: 0,
             leader_known_since: Moment(0),
             fates: Fates::default(),
+            receipts: Receipts::default(),
+            gone: BTreeSet::new(),
             space_alarm: SpaceAlarm::default(),
             changes: ChangeQueue::default(),
             forwarded: Forwarded::default(),
@@ -127,7 +133,7 @@ impl Proposals {
         &mut self,
         draft: Draft,
         subject: &Subject,
-        reply_to: ReplyTo,
+        waiter: Waiter,
         room: Room,
         local: &Local,
     ) -> Result<u64, Refusal> {
@@ -156,20 +162,21 @@ impl Proposals {
             }
             return Err(Refusal::Other(Error::TooManyRequests));
         }
-        self.keep(id, Waiter::new(reply_to, local.now, None));
+        self.keep(id, waiter);
         self.gather(id, data, Origin::Client);
         Ok(id)
     }
 
     /// Queues a change of membership for a client. The entries up to `committed` must be applied before it.
-    pub(super) fn push_change(&mut self, change: Change, reply_to: ReplyTo, committed: u64, local: &Local) {
+    pub(super) fn push_change(&mut self, change: Change, mut waiter: Waiter, committed: u64) {
         let id = self.ids.next();
         let wire = change.to_wire(id).encode_to_vec().into();
         let Ok(conf_change) = consensus::ConfChange::decode(&wire) else {
             unreachable!("an encoded operation can be decoded")
         };
-        self.keep(id, Waiter::new(reply_to, local.now, Some(Box::new(change))));
-        self.changes.push_own(conf_change, id, committed, local.now);
+        waiter.change = Some(Box::new(change));
+        self.changes.push_own(conf_change, id, committed, waiter.since);
+        self.keep(id, waiter);
     }
 
     /// Queues an operation of the member itself, for which no client waits. Returns its id, or `None` when
@@ -234,18 +241,22 @@ impl Proposals {
         let is_repeatable = (is_bound || mutant::is_on(Mutant::RepeatedUnbound))
             && contact.cluster.members().nth(1).is_some();
         let leads = leads(raft) || mutant::is_on(Mutant::DemotedExpires);
-        let now = raft.current_term();
+        let term = raft.current_term();
         gathered.retain(|proposal| match proposal.origin {
-            // Proposals without a waiting client were dropped when the client gave up.
-            Origin::Client | Origin::Member => true,
-            Origin::Leader { term } => leads && term == now,
+            Origin::Client => {
+                mutant::is_on(Mutant::OverloadedButProposed) && !self.is_awaited(proposal.id)
+                    || self.is_wanted(proposal.id, contact.local.now, outbox)
+            }
+            Origin::Member => true,
+            Origin::Leader { term: decided_in } => leads && decided_in == term,
         });
+        let number = if is_bound { self.receipts.number(term) } else { 0 };
         let ids: Vec<u64> = gathered.iter().map(|proposal| proposal.id).collect();
         for proposal in &gathered {
-            self.sent(proposal.id, now, is_repeatable.then(|| proposal.data.clone()));
+            self.sent(proposal.id, term, number, is_repeatable.then(|| proposal.data.clone()));
         }
         let batch = gathered.into_iter().map(|proposal| proposal.data);
-        let proposed = if is_bound { raft.propose_in_term(batch) } else { raft.propose_batch(batch) };
+        let proposed = if is_bound { raft.propose_in_term(number, batch) } else { raft.propose_batch(batch) };
         self.proposed(proposed, &ids, outbox)
     }
 
@@ -287,10 +298,26 @@ impl Proposals {
         self.waiting += 1;
     }
 
-    /// Whether a client waits for proposal `id`.
+    fn waiter(&self, id: u64) -> Option<&Waiter> {
+        self.waiters.get(RequestIds::distance(self.first_id, id)?)?.as_ref()
+    }
+
+    /// Whether proposal `id` is a client's, and is not answered yet.
     pub(super) fn is_awaited(&self, id: u64) -> bool {
-        let index = RequestIds::distance(self.first_id, id);
-        index.and_then(|index| self.waiters.get(index)).is_some_and(Option::is_some)
+        self.waiter(id).is_some()
+    }
+
+    /// Whether the client of the queued proposal `id` is still there. If not, the caller must drop the proposal: it
+    /// could overwrite what that client has written since.
+    pub(super) fn is_wanted(&mut self, id: u64, now: Moment, outbox: &mut Outbox) -> bool {
+        let Some(waiter) = self.waiter(id) else { return false };
+        if !waiter.has_left(&self.gone, now) || mutant::is_on(Mutant::AbandonedProposed) {
+            return true;
+        }
+        if let Some(waiter) = self.take_waiter(id) {
+            waiter.fail(Error::Unproposed, Doubt::Timeout, outbox);
+        }
+        false
     }
 
     /// Removes and returns the client that waits for proposal `id`; `None` when the proposal was another
@@ -303,11 +330,6 @@ impl Proposals {
             self.first_id = RequestIds::after(self.first_id);
         }
         Some(waiter)
-    }
-
-    /// When the request of the first waiting client arrived.
-    pub(super) fn oldest(&self) -> Option<Moment> {
-        self.waiters.front()?.as_ref().map(|waiter| waiter.since)
     }
 
     /// The number of waiting clients.

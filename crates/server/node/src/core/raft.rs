@@ -168,6 +168,7 @@ impl Core {
         if !messages.is_empty() {
             observations::explain_hand_over(&mut messages, &self.local);
             self.persist.held_by_all.announce(&self.raft, &mut messages);
+            self.proposals.receipts.stamp(&self.raft, &mut messages);
             self.peers.send(messages);
         }
         for message in snapshots {
@@ -227,12 +228,6 @@ impl Core {
                 // As after any lost message, the leader sends these entries again.
                 return;
             }
-        }
-        if matches!(message.kind, MessageKind::PreVote | MessageKind::Vote)
-            || message.kind == MessageKind::PreVoteResp && !message.reject
-        {
-            let contact = Contact::new(&self.local, &self.state, &*self.peers);
-            self.leadership.alternatives.lacks_leader(MemberId(message.from), contact);
         }
         if message.kind == MessageKind::Snapshot {
             return self.take_snapshot(message);
@@ -304,6 +299,9 @@ impl Core {
 
     pub(super) fn step(&mut self, message: Message) {
         use consensus::Error;
+        if !self.proposals.receipts.admit(&message, &self.raft) {
+            return;
+        }
         let heard = Heard::of(&message);
         let stepped = self.raft.step(message);
         self.leadership.silence.heard(heard, &self.raft, &self.local);
@@ -352,8 +350,10 @@ impl Core {
         {
             match change {
                 QueuedChange::Forwarded(message) => self.step(message),
-                QueuedChange::Own(change, id) if self.proposals.is_awaited(id) => {
-                    self.proposals.sent(id, self.raft.current_term(), None);
+                QueuedChange::Own(change, id)
+                    if self.proposals.is_wanted(id, self.local.now, &mut self.outbox) =>
+                {
+                    self.proposals.sent(id, self.raft.current_term(), 0, None);
                     let proposed = self.raft.propose_conf_change(change);
                     let proposed = self.proposals.proposed(proposed, &[id], &mut self.outbox);
                     self.check(proposed);

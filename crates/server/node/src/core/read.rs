@@ -129,7 +129,9 @@ impl Core {
             Read::LeaseTimeToLive(query) => return self.time_to_live(reply_to, query),
             Read::Credentials(user) => credentials(&user, state),
             Read::Downgrade(downgrade) => match versions::judge_downgrade(&downgrade, state) {
-                Ok(Some(change)) => return self.propose(reply_to, Draft::new(change), Subject::default()),
+                Ok(Some(change)) => {
+                    return self.propose(reply_to, &caller, Draft::new(change), Subject::default());
+                }
                 Ok(None) => Ok(versions::downgrade_reply(state, local)),
                 Err(error) => Err(error),
             },

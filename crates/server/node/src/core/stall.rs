@@ -1,14 +1,14 @@
 //! Handles a disk that does not finish its writes. The leader transfers leadership to a member whose disk
 //! works. A follower does not campaign, because it would not be a better leader.
 //!
-//! A slow disk alone is not a sufficient reason: if all disks are slow, a new leader costs an election and
-//! gains nothing. So leadership is only transferred after another member has had *more* durable entries than
-//! the leader for some time.
+//! A slow disk alone is not a sufficient reason. An election needs syncs on a quorum of disks, and the cluster has no
+//! leader meanwhile. So the leader gives way only if the other members commit without it, and much faster than its own disk.
 
 use std::time::Duration;
 
+use consensus::LogStore;
 use telemetry::log;
-use types::{MemberId, Moment};
+use types::Moment;
 
 use super::{
     Raft,
@@ -23,15 +23,20 @@ use crate::{
     log_thread::Journal,
 };
 
-/// Number of election timeouts after which a leader that could not transfer leadership steps down.
-const TIMEOUT: u32 = 2;
+/// How many times faster the others must commit. On equal disks, an entry takes between one sync and two.
+const FASTER_MIN: u32 = 4;
 
-/// The state of a stalled disk.
+/// The state of a leader whose log waits for its disk.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
-    /// Since when another voter has had a longer durable log than this leader. Only tracked while this leader's disk is
-    /// slow.
-    outrun_since: Option<Moment>,
+    /// The entry whose commit is being timed, and when it was first seen.
+    sample: Option<(u64, Moment)>,
+    /// The index of the last such entry.
+    sampled: u64,
+    /// How long the last finished sample needed.
+    commit_time: Duration,
+    /// Since when this leader tries to transfer leadership.
+    transfers_since: Option<Moment>,
 }
 
 /// How long the log has waited for the disk, once that exceeds an election timeout.
@@ -48,23 +53,17 @@ impl Stall {
     pub(super) fn may_tick(&mut self, raft: &mut Raft, journal: &Journal, contact: Contact<'_>) -> bool {
         let local = contact.local;
         let timeout = local.config.election_timeout();
-        let waits = log_waits(journal, local);
-        let Some(waits) = waits.filter(|waits| *waits > timeout / 2) else {
-            self.outrun_since = None;
+        let Some(waits) = log_waits(journal, local).filter(|_| leads(raft)) else {
+            *self = Stall::default();
+            return disk_stalled(journal, local).is_none();
+        };
+        let commit_time = self.commit_time(raft, local.now);
+        let is_outrun = waits > timeout && commit_time * FASTER_MIN < waits && is_outvoted(raft);
+        let Some((target, _)) = is_outrun.then(|| longest_log(&raft.status(), contact)).flatten() else {
+            self.transfers_since = None;
             return true;
         };
-        if !leads(raft) {
-            return waits <= timeout;
-        }
-        let Some(target) = ahead_of_own_disk(raft, contact) else {
-            self.outrun_since = None;
-            return true;
-        };
-        let outrun = local.now.since(*self.outrun_since.get_or_insert(local.now));
-        if waits <= timeout || outrun < timeout / 2 {
-            return true;
-        }
-        if waits > TIMEOUT * timeout {
+        if local.now.since(*self.transfers_since.get_or_insert(local.now)) > timeout {
             log!(Warn, "the leader steps down: its disk is stalled, and it could not transfer leadership",
                 "local-member-id" => local.member_id.to_string(), "stalled" => log::duration(waits));
             observations::observe(Observation::LeaderEnds(Cause::SlowDisk), local);
@@ -78,11 +77,22 @@ impl Stall {
         }
         true
     }
+
+    /// How long a quorum currently needs to commit an entry, in whole ticks.
+    fn commit_time(&mut self, raft: &Raft, now: Moment) -> Duration {
+        let commit = raft.basic_status().hard_state.commit;
+        if let Some((_, since)) = self.sample.take_if(|(index, _)| *index <= commit) {
+            self.commit_time = now.since(since);
+        }
+        let last = raft.last_entry().index;
+        if self.sample.is_none() && last > std::mem::replace(&mut self.sampled, last) {
+            self.sample = Some((last, now));
+        }
+        self.sample.map_or(self.commit_time, |(_, since)| self.commit_time.max(now.since(since)))
+    }
 }
 
-/// The voter with the longest log, if that is longer than the durable part of this leader's log.
-fn ahead_of_own_disk(raft: &Raft, contact: Contact<'_>) -> Option<MemberId> {
-    let status = raft.status();
-    let own = status.progress.get(&raft.id())?.matched;
-    longest_log(&status, contact).filter(|(_, last)| *last > own).map(|(id, _)| id)
+/// Whether entries are committed that this leader's disk lacks.
+fn is_outvoted(raft: &Raft) -> bool {
+    raft.basic_status().hard_state.commit > raft.store().last_index()
 }

@@ -1,10 +1,15 @@
 //! A lost leader, writes that were on their way to it, slow disks, and members that cannot serve.
 
-use std::{future::Future, pin::pin, sync::Arc, time::Instant};
+use std::{
+    future::Future,
+    pin::pin,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use consensus::{Message, MessageKind};
 use node::{Caller, Error, Outage, PeerInput, Port, stepping::Part};
-use proto::etcdserverpb::{PutRequest, PutResponse, RangeRequest};
+use proto::etcdserverpb::{InternalRaftRequest, PutRequest, PutResponse, RangeRequest};
 use types::{MemberId, raft::Entry};
 use vfs::SimDisk;
 
@@ -118,6 +123,20 @@ impl Follower {
         }
     }
 
+    /// A tick passes, and the leader's heartbeat says which numbers it has closed.
+    fn receipt(&mut self, closed: u64, last_index: u64) {
+        self.world.wait(100);
+        let (kind, from) = (MessageKind::Heartbeat, self.leader);
+        self.receive(Message {
+            kind,
+            from,
+            term: TERM,
+            reject_hint: closed + 1,
+            log_term: last_index,
+            ..Message::default()
+        });
+    }
+
     fn outage(&self) -> Option<Outage> {
         self.world.member.handle().summary().outages().current()
     }
@@ -133,6 +152,23 @@ impl Follower {
 fn put(port: &Port, bytes: usize) -> impl Future<Output = Result<PutResponse, Error>> {
     let request = PutRequest { key: "k".into(), value: vec![b'v'; bytes].into(), ..PutRequest::default() };
     port.put(Caller::default(), request)
+}
+
+fn put_as(
+    port: &Port,
+    caller: Caller,
+    value: &'static str,
+) -> impl Future<Output = Result<PutResponse, Error>> {
+    port.put(caller, PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() })
+}
+
+/// The values of the puts in a proposal.
+fn values(proposal: &Message) -> Vec<String> {
+    let puts = proposal
+        .entries
+        .iter()
+        .filter_map(|entry| proto::decode::<InternalRaftRequest>(entry.data.clone()).ok()?.put);
+    puts.map(|put| String::from_utf8_lossy(&put.value).into_owned()).collect()
 }
 
 /// Whether a proposal contains a put of [`put`], and not only the member's attributes.
@@ -284,38 +320,166 @@ fn a_proposal_of_another_term_is_neither_appended_nor_passed_on() {
 }
 
 #[test]
-fn a_member_without_a_leader_refuses_calls_until_it_has_one() {
+fn without_a_leader_only_callers_that_ask_for_it_are_refused() {
     let mut follower = Follower::new(true);
     let port = follower.world.member.handle().port();
-    let get = |serializable| {
+    let impatient = || Caller { fails_fast: true, ..Caller::default() };
+    let get = |caller, serializable| {
         let request = RangeRequest { key: "k".into(), serializable, ..RangeRequest::default() };
-        async { port.range(Caller::default(), request).await.map(drop) }
+        async { port.range(caller, request).await.map(drop) }
     };
-    let mut sent = pin!(put(&port, 8));
-    let mut read = pin!(get(false));
-    assert_eq!((poll(&port, &mut sent), poll(&port, &mut read)), (None, None));
+    let mut sent = pin!(put_as(&port, impatient(), "sent"));
+    let mut read = pin!(get(Caller::default(), false));
+    let mut impatient_read = pin!(get(impatient(), false));
+    assert!(
+        poll(&port, &mut sent).is_none()
+            && poll(&port, &mut read).or(poll(&port, &mut impatient_read)).is_none()
+    );
     follower.pass(2100, false);
-    let mut queued = pin!(put(&port, 8));
-    assert_eq!((poll(&port, &mut sent), poll(&port, &mut queued), follower.outage()), (None, None, None));
+    let mut queued = pin!(put_as(&port, Caller::default(), "queued"));
+    let mut refused = pin!(put_as(&port, impatient(), "refused"));
+    assert_eq!((poll(&port, &mut queued), poll(&port, &mut refused), follower.outage()), (None, None, None));
     follower.pass(100, false);
     assert_eq!(follower.outage(), Some(Outage::NoLeader));
-    assert_eq!(poll(&port, &mut sent), Some(Err(Error::TimeoutConnectionLost)), "it may be applied");
-    assert_eq!(poll(&port, &mut queued), Some(Err(Error::NoLeader)));
-    assert_eq!(poll(&port, &mut read), Some(Err(Error::NoLeader)));
+    assert_eq!(poll(&port, &mut refused), Some(Err(Error::NoLeader)));
+    assert_eq!(poll(&port, &mut impatient_read), Some(Err(Error::NoLeader)));
 
-    let mut write = pin!(put(&port, 8));
-    let mut read = pin!(get(false));
-    let mut stale = pin!(get(true));
+    let mut late = pin!(put_as(&port, Caller::default(), "late"));
+    let mut refused = pin!(put_as(&port, impatient(), "refused"));
+    let mut stale = pin!(get(impatient(), true));
     assert!(
-        poll(&port, &mut write).is_none() && poll(&port, &mut read).or(poll(&port, &mut stale)).is_none()
+        poll(&port, &mut late).or(poll(&port, &mut refused)).is_none() && poll(&port, &mut stale).is_none()
     );
-    follower.forwarded();
-    assert_eq!(poll(&port, &mut write), Some(Err(Error::NoLeader)));
-    assert_eq!((poll(&port, &mut read), poll(&port, &mut stale)), (Some(Err(Error::NoLeader)), Some(Ok(()))));
+    follower.pass(4000, false);
+    assert_eq!(
+        (poll(&port, &mut refused), poll(&port, &mut stale)),
+        (Some(Err(Error::NoLeader)), Some(Ok(())))
+    );
+    assert_eq!((poll(&port, &mut sent), poll(&port, &mut read)), (None, None));
 
+    follower.forwarded();
     follower.pass(100, true);
     assert_eq!(follower.outage(), None);
-    assert_eq!(follower.forwarded().filter(has_put), None, "refused writes are not proposed");
+    let proposal = follower.forwarded().unwrap();
+    assert_eq!(values(&proposal), ["queued", "late"]);
+    follower.append(follower.leader, TERM, proposal.entries);
+    assert!(poll(&port, &mut queued).unwrap().is_ok() && poll(&port, &mut late).unwrap().is_ok());
+}
+
+#[test]
+fn nothing_is_proposed_for_a_client_that_has_left() {
+    let mut follower = Follower::new(true);
+    let port = follower.world.member.handle().port();
+    let soon = follower.world.time.instant(follower.world.time.now()) + Duration::from_millis(1400);
+    let begin = |value, deadline| {
+        let mut call = Box::pin(put_as(&port, Caller { deadline, ..Caller::default() }, value));
+        assert_eq!(poll(&port, &mut call.as_mut()), None);
+        call
+    };
+    let (cancelled, mut late) = (begin("sent, cancelled", None), begin("sent, late", Some(soon)));
+    assert_eq!(values(&follower.forwarded().unwrap()), ["sent, cancelled", "sent, late"]);
+    follower.pass(1300, false);
+    let queued = (begin("queued, cancelled", None), begin("queued, late", Some(soon)));
+    let _waiting = begin("waiting", Some(soon + Duration::from_secs(1)));
+    drop((cancelled, queued.0));
+    assert_eq!(poll(&port, &mut late.as_mut()), None);
+    follower.pass(100, false);
+    follower.append(follower.other, TERM + 1, vec![Entry::default()]);
+    let sent = follower.sent(MessageKind::Propose);
+    assert_eq!(sent.iter().flat_map(values).collect::<Vec<_>>(), ["waiting"]);
+    assert_eq!(poll(&port, &mut late.as_mut()), Some(Err(Error::Unproposed)));
+}
+
+#[test]
+fn a_write_that_has_not_reached_the_leader_is_proposed_again_after_its_receipt() {
+    let mut follower = Follower::new(true);
+    let port = follower.world.member.handle().port();
+    let last_index = follower.world.member.figures().unwrap().last_index;
+    // The leader has closed the numbers of this member's last run.
+    follower.receipt(40, last_index);
+    let mut lost = pin!(put_as(&port, Caller::default(), "lost"));
+    assert_eq!(poll(&port, &mut lost), None);
+    assert_eq!(follower.forwarded().unwrap().index, 41);
+    let mut arrived = pin!(put_as(&port, Caller::default(), "arrived"));
+    assert_eq!(poll(&port, &mut arrived), None);
+    let second = follower.forwarded().unwrap();
+    let mut open = pin!(put_as(&port, Caller::default(), "open"));
+    assert_eq!(poll(&port, &mut open), None);
+    follower.forwarded();
+
+    follower.receipt(40, last_index);
+    assert_eq!(follower.sent(MessageKind::HeartbeatResp)[0].index, 43);
+    for _ in 0..3 {
+        follower.receipt(42, last_index + 1);
+        assert_eq!(follower.sent(MessageKind::Propose), [], "the leader's last entry may be any of them");
+    }
+    follower.append(follower.leader, TERM, second.entries);
+    assert!(poll(&port, &mut arrived).unwrap().is_ok());
+    follower.receipt(42, last_index + 1);
+    let again = follower.forwarded().unwrap();
+    assert_eq!((again.index, values(&again)), (44, vec!["lost".to_owned()]));
+}
+
+#[test]
+fn a_leader_takes_no_proposal_with_a_closed_number() {
+    let mut world = World::new();
+    world.lead();
+    let from = world.peers.0.lock().unwrap().1[0].id.0;
+    let (to, before) = (world.own(), world.member.figures().unwrap());
+    let (proposal, response) = (MessageKind::Propose, MessageKind::HeartbeatResp);
+    let steps = [
+        (proposal, 2, 1),
+        (proposal, 1, 1),
+        (proposal, 2, 1),
+        (response, 5, 1),
+        (proposal, 4, 1),
+        (proposal, 6, 2),
+    ];
+    for (kind, index, taken) in steps {
+        let entries = vec![Entry::default(); usize::from(kind == proposal)];
+        let message = Message { kind, from, to, term: before.term, index, entries, ..Message::default() };
+        world.member.handle().peer_input(PeerInput::Messages(vec![message]));
+        world.settle();
+        assert_eq!(world.member.figures().unwrap().last_index, before.last_index + taken, "{kind} {index}");
+    }
+    world.wait(100);
+    world.member.turn();
+    let sent = std::mem::take(&mut world.peers.0.lock().unwrap().0);
+    let heartbeat =
+        sent.iter().find(|message| message.kind == MessageKind::Heartbeat && message.to == from).unwrap();
+    assert_eq!((heartbeat.reject_hint, heartbeat.log_term), (7, before.last_index + 2));
+}
+
+/// The leader's disk hangs. One follower stores entries at once, and the other after a delay.
+#[test]
+fn a_stalled_leader_gives_way_only_to_a_quorum_that_is_much_faster() {
+    for (delay_ticks, gives_way) in [(0, true), (15, false), (1000, false)] {
+        let mut world = World::new();
+        world.lead();
+        let port = world.member.handle().port();
+        let slow = world.peers.0.lock().unwrap().1[0].id.0;
+        let mut held = Vec::new();
+        let mut calls = Vec::new();
+        let mut has_given_way = false;
+        for tick in 0..40 {
+            let mut call = Box::pin(put(&port, 8));
+            assert_eq!(poll(&port, &mut call.as_mut()), None);
+            calls.push(call);
+            world.settle_parts(&[], &mut |message| {
+                has_given_way |= message.kind == MessageKind::TimeoutNow;
+                if message.kind != MessageKind::Append || message.to != slow {
+                    return answer(message);
+                }
+                held.extend(answer(message).map(|response| (tick + delay_ticks, response)));
+                None
+            });
+            let due = held.extract_if(.., |(at, _)| *at <= tick).map(|(_, response)| response).collect();
+            world.member.handle().peer_input(PeerInput::Messages(due));
+            world.member.turn();
+            world.wait(100);
+        }
+        assert_eq!((has_given_way, world.leads()), (gives_way, !gives_way), "{delay_ticks}");
+    }
 }
 
 #[test]
@@ -337,9 +501,10 @@ fn a_stalled_disk_is_outvoted_up_to_a_bound() {
     assert!(answered >= 60, "only {answered} MiB were served from memory");
     follower.pass(2300, true);
     assert_eq!(follower.outage(), Some(Outage::StalledDisk));
-    assert_eq!(poll(&port, &mut call.as_mut()), Some(Err(Error::Timeout)));
+    assert_eq!(poll(&port, &mut call.as_mut()), None);
 
     follower.world.settle_parts(&[Part::Log], &mut answer);
     let figures = follower.world.member.figures().unwrap();
     assert_eq!((follower.outage(), figures.applied), (None, figures.commit));
+    assert!(poll(&port, &mut call.as_mut()).unwrap().is_ok());
 }

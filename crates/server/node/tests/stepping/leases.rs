@@ -4,7 +4,7 @@ use std::pin::pin;
 
 use consensus::{Message, MessageKind};
 use node::{Caller, Error, PeerInput};
-use proto::etcdserverpb::{LeaseKeepAliveRequest, MoveLeaderRequest};
+use proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseTimeToLiveRequest, MoveLeaderRequest};
 use types::Moment;
 
 use crate::stepping::{World, answer, poll};
@@ -163,4 +163,26 @@ fn a_leader_renews_alone_for_half_an_election_timeout() {
         world.settle_with(&mut |_| None);
         assert_eq!((poll(&port, &mut renewal).is_some(), world.leads()), (is_answered, true));
     }
+}
+
+#[test]
+fn a_pause_of_the_leader_moves_deadlines_by_its_length() {
+    let mut world = World::new();
+    world.lead();
+    let port = world.member.handle().port();
+    assert_eq!(world.grant(&port, 5), 5);
+    let mut seconds_left_after = |pauses: u32, millis| {
+        for _ in 0..pauses {
+            world.wait(millis);
+            world.settle();
+        }
+        let ask = LeaseTimeToLiveRequest { id: 7, keys: false };
+        let mut call = pin!(port.lease_time_to_live(Caller::default(), ask));
+        assert_eq!(poll(&port, &mut call), None);
+        world.settle();
+        poll(&port, &mut call).unwrap().unwrap().ttl
+    };
+    assert_eq!(seconds_left_after(25, 100), 2);
+    assert_eq!(seconds_left_after(1, 8_000), 2, "neither expired nor renewed");
+    assert_eq!(seconds_left_after(13, 8_000), -1, "pauses do not keep it alive");
 }

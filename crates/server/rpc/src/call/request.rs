@@ -146,7 +146,8 @@ impl Call {
     pub(crate) fn begin_stream(&mut self) -> Result<(), End> {
         self.begin();
         self.admit(self.method == Method::Snapshot)?;
-        self.exchange.set_cut(self.thread.stream_cut(self.needs_leader));
+        let renews = self.method == Method::LeaseKeepAlive;
+        self.exchange.set_cut(self.thread.stream_cut(self.needs_leader, renews));
         Ok(())
     }
 

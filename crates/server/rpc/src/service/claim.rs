@@ -92,9 +92,10 @@ impl Claim {
 
     /// Removes the key, if possible.
     pub(super) async fn give_up(mut self) {
-        self.kept = true;
         // If this fails, the caller is told that the key may exist. The lease will remove it.
         let is_gone = self.inner.remove(self.key.clone(), self.revision).await.is_ok();
+        // Only now, because the removal is cancelled if the caller disconnects meanwhile.
+        self.kept = true;
         self.inner.effects.set(if is_gone { Effects::Harmless } else { Effects::Key });
     }
 }

@@ -79,7 +79,7 @@ pub(super) async fn waiting<Q: Message + Name + Default, P: Message>(
     call: &mut Call,
     run: impl AsyncFnOnce(Inner, Q) -> Result<P, Reason>,
 ) -> Result<(), End> {
-    call.exchange.set_cut(call.thread.stream_cut(false));
+    call.exchange.set_cut(call.thread.stream_cut(false, false));
     unary(call, run).await
 }
 

@@ -98,10 +98,6 @@ impl Knobs {
         &self.outages
     }
 
-    pub(super) fn refuses_early(&self) -> bool {
-        self.outages.current() == Some(node::Outage::NoLeader)
-    }
-
     pub(super) fn is_handing_over(&self) -> bool {
         self.handing_over.load(SeqCst)
     }
@@ -357,6 +353,8 @@ impl Fake {
         self.note(caller);
         match &request.key[..] {
             b"hang" => self.hang().await,
+            b"unproposed" => return Err(Error::Unproposed),
+            b"in doubt" => return Err(Error::Timeout),
             b"full" => return Err(Rejection::NoSpace.into()),
             _ => {
                 self.knobs.pairs.lock().unwrap().insert(request.key, request.value);

@@ -184,3 +184,30 @@ async fn a_stop_ends_keepalive_streams_with_a_status_after_any_number_of_renewal
     drop((streams, client));
     stopped.await.unwrap();
 }
+
+#[tokio::test]
+async fn only_a_write_that_found_no_leader_is_passed_on_and_only_once() {
+    let harness = Harness::start(config());
+    let client = harness.client().await;
+    let attempt = async |key, agent| {
+        let (mut send, response) = client.open(PUT, &[("user-agent", agent)]).await;
+        send.send_data(framed(&put(key, 1).encode_to_vec()), true).unwrap();
+        let response = soon(response).await.map_err(|reset| reset.reason());
+        response.map(|response| super::client::outcome(response.headers()).1)
+    };
+    let timed_out = Ok("context deadline exceeded".to_owned());
+    assert_eq!(attempt("unproposed", "tonic/0.14").await, timed_out);
+    assert_eq!(attempt("unproposed", "grpc-go/1.75.0").await, Err(Some(h2::Reason::REFUSED_STREAM)));
+    assert_eq!(attempt("unproposed", "grpc-go/1.75.0").await, timed_out);
+    assert_eq!(attempt("in doubt", "grpc-go/1.75.0").await, Ok("etcdserver: request timed out".to_owned()));
+}
+
+#[tokio::test]
+async fn the_member_learns_the_deadline_of_a_write() {
+    let harness = Harness::start(config());
+    let client = harness.client().await;
+    for (headers, has_deadline) in [(&[("grpc-timeout", "1H")][..], true), (&[], false)] {
+        client.call(PUT, headers, framed(&put("k", 1).encode_to_vec())).await;
+        assert_eq!(harness.knobs.last_caller.lock().unwrap().deadline.is_some(), has_deadline);
+    }
+}

@@ -216,7 +216,6 @@ macro_rules! facts {
 facts! {
     leader() -> Option<MemberId>;
     is_handing_over() -> bool;
-    refuses_early() -> bool;
     is_learner() -> bool;
     auth_enabled() -> bool;
     disk_stalled() -> Option<Duration>;

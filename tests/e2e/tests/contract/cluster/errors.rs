@@ -143,7 +143,7 @@ fn a_lost_leader() {
     assert!(lost, "no change was lost with its leader");
 }
 
-/// A leader that loses its quorum. etcd lets calls time out; this server says that it cannot serve.
+/// A leader that loses its quorum. Calls time out as at etcd, but this server also says that it cannot serve.
 fn a_lost_quorum() {
     let mut cluster = Cluster::start(3, &[]);
     let (leader, others) = cluster.leader();
@@ -152,23 +152,20 @@ fn a_lost_quorum() {
     health.send(&HealthCheckRequest::default());
     health.finish();
     assert_eq!(health.message().status(), ServingStatus::Serving);
-    // Silent members may be serving other clients.
     others.iter().for_each(|other| cluster.members[*other].signal("STOP"));
     let first = client.fails(put("k", "v"));
     assert_eq!(client.with("hasleader", b"true").fails(range("k")), promised("ErrGRPCNoLeader"));
     let own = pb::RangeRequest { serializable: true, ..range("k") };
     assert_eq!(client.ok(own).kvs, []);
-    if binary::is_etcd() {
-        assert_eq!(client.fails(range("k")), promised("ErrGRPCTimeout"));
-        return assert_eq!(client.fails(put("k", "v")), promised("context.DeadlineExceeded"));
-    }
     // The member was still the leader when it got the first write, unless the machine is very slow.
-    assert!(
-        [promised("ErrGRPCTimeoutDueToConnectionLost"), promised("ErrGRPCNoLeader")].contains(&first),
-        "{first:?}"
-    );
-    assert_eq!(client.fails(range("k")), promised("ErrGRPCNoLeader"));
-    assert_eq!(client.fails(put("k", "v")), promised("ErrGRPCNoLeader"));
+    let timeouts = ["ErrGRPCTimeout", "ErrGRPCTimeoutDueToConnectionLost", "context.DeadlineExceeded"];
+    assert!(timeouts.map(promised).contains(&first), "{first:?}");
+    assert_eq!(client.fails(range("k")), promised("ErrGRPCTimeout"));
+    assert_eq!(client.fails(put("k", "v")), promised("context.DeadlineExceeded"));
+    if binary::is_etcd() {
+        return;
+    }
+    assert_eq!(client.with("hasleader", b"recent").fails(put("k", "v")), promised("ErrGRPCNoLeader"));
     assert_eq!(health.message().status(), ServingStatus::NotServing);
     assert_eq!(client.ok(HealthCheckRequest::default()).status(), ServingStatus::NotServing);
     let ready = cluster.members[leader].get("/readyz");

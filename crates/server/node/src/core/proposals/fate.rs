@@ -1,8 +1,9 @@
-//! Retries or fails proposals whose leader is gone.
+//! Retries or fails proposals that were lost with their leader, or on the way to it.
 //!
 //! Terms never decrease along the log. So once this member has applied an entry of a later term, it has applied
 //! all entries that an earlier term will ever have. A proposal that was bound to the earlier term, and whose
-//! client still waits, is therefore lost for good, and is proposed again. It can take effect only once.
+//! client still waits, is therefore lost for good, and is proposed again. It can take effect only once. Within a
+//! term, the leader's [receipts](super::receipts) give the same certainty.
 //!
 //! That is not certain if a snapshot has replaced entries, or if the old leader does not implement this rule and
 //! may still forward the proposal. Membership changes are not retried either, because they were checked against a
@@ -32,11 +33,11 @@ pub(super) struct Fates {
 }
 
 impl Proposals {
-    /// Raft gets proposal `id` in `term`.
-    pub(in crate::core) fn sent(&mut self, id: u64, term: u64, copy: Option<Bytes>) {
+    /// Raft gets proposal `id` in `term`, in the message with this `number`.
+    pub(in crate::core) fn sent(&mut self, id: u64, term: u64, number: u64, copy: Option<Bytes>) {
         let index = RequestIds::distance(self.first_id, id);
         if let Some(Some(waiter)) = index.and_then(|index| self.waiters.get_mut(index)) {
-            waiter.send(term, copy);
+            waiter.send(term, number, copy);
         }
     }
 
@@ -53,17 +54,26 @@ impl Proposals {
             return;
         }
         self.fates.applied_term = applied_term;
+        self.queue_again(|term, _| term < applied_term);
+        if self.waiters.iter().flatten().any(|waiter| waiter.was_sent_before(applied_term)) {
+            self.fates.give_up_at = Some(local.now + local.config.tick);
+        }
+    }
+
+    /// Requeues the proposals that have not reached the leader. Visits all clients, so it is called only once per tick.
+    pub(in crate::core) fn repeat_undelivered(&mut self, applied: u64) {
+        if let Some(receipt) = self.receipts.take_applied(applied) {
+            self.queue_again(|term, number| receipt.covers(term, number));
+        }
+    }
+
+    /// Puts lost proposals in front of the queue.
+    fn queue_again(&mut self, is_lost: impl Fn(u64, u64) -> bool) {
         let newer = std::mem::take(&mut self.gathered);
         let mut id = self.first_id;
         for index in 0..self.waiters.len() {
-            if let Some(waiter) = &mut self.waiters[index]
-                && waiter.was_sent_before(applied_term)
-            {
-                if let Some(data) = waiter.take_lost(applied_term) {
-                    self.gather(id, data, Origin::Client);
-                } else {
-                    self.fates.give_up_at = Some(local.now + local.config.tick);
-                }
+            if let Some(data) = self.waiters[index].as_mut().and_then(|waiter| waiter.take_lost(&is_lost)) {
+                self.gather(id, data, Origin::Client);
             }
             id = RequestIds::after(id);
         }
@@ -81,13 +91,10 @@ impl Proposals {
         }
     }
 
-    /// Answers all clients, because this member cannot serve. Clients whose proposals cannot take effect get `refusal`.
-    pub(in crate::core) fn refuse_all(&mut self, refusal: &Error, doubt: Doubt, outbox: &mut Outbox) {
-        if self.waiting == 0 {
-            return;
-        }
-        for waiter in self.take_waiters(|_| true) {
-            waiter.fail(refusal.clone(), doubt, outbox);
+    /// Refuses the clients that do not wait for a lost leader. Proposals that raft already has may still succeed.
+    pub(in crate::core) fn refuse_impatient(&mut self, outbox: &mut Outbox) {
+        for waiter in self.take_waiters(Waiter::is_impatient) {
+            waiter.fail(Error::NoLeader, Doubt::ConnectionLost, outbox);
         }
         self.drop_abandoned();
     }

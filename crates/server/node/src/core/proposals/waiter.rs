@@ -3,6 +3,8 @@
 //! Clients repeat a write after an error that means "not executed". Only this module can reach a waiting client. It
 //! sends such an error only if it has itself established that the proposal cannot take effect.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use cluster::Change;
 use state::{Rejection, Unread};
@@ -13,7 +15,7 @@ use types::{
 };
 
 use crate::{
-    api::{Error, call::Reply, port::ReplyTo},
+    api::{Error, MaybeCaller, call::Reply, port::ReplyTo},
     core::{large_reads::LargeReads, local::Local, outbox::Outbox},
 };
 
@@ -22,6 +24,10 @@ use crate::{
 pub(in crate::core) struct Waiter {
     reply_to: ReplyTo,
     stage: Stage,
+    /// When the client stops waiting, if it has said so.
+    deadline: Option<Moment>,
+    /// See [`crate::Caller::fails_fast`].
+    fails_fast: bool,
     /// When the request arrived.
     pub(in crate::core) since: Moment,
     /// The requested change of membership, because the answer cannot be derived from the entry alone.
@@ -32,8 +38,9 @@ pub(in crate::core) struct Waiter {
 enum Stage {
     /// Raft does not have the proposal, and no earlier attempt can take effect.
     Queued,
-    /// Raft got it in this term. `copy` is kept if it may be proposed again.
-    Sent { term: u64, copy: Option<Bytes> },
+    /// Raft got it in this term, in the message with this `number` for receipts, or 0. `copy` is kept if it may be proposed
+    /// again.
+    Sent { term: u64, number: u64, copy: Option<Bytes> },
 }
 
 /// The errors for a proposal that may take effect.
@@ -57,13 +64,33 @@ impl From<Doubt> for Error {
 }
 
 impl Waiter {
-    pub(super) fn new(reply_to: ReplyTo, since: Moment, change: Option<Box<Change>>) -> Waiter {
-        Waiter { reply_to, stage: Stage::Queued, since, change }
+    /// A client whose request arrives now.
+    pub(in crate::core) fn new(reply_to: ReplyTo, caller: &MaybeCaller, local: &Local) -> Waiter {
+        let caller = caller.as_deref();
+        Waiter {
+            reply_to,
+            stage: Stage::Queued,
+            deadline: caller.and_then(|caller| caller.deadline).map(|at| local.clock.moment(at)),
+            fails_fast: caller.is_some_and(|caller| caller.fails_fast),
+            since: local.now,
+            change: None,
+        }
     }
 
-    /// Raft gets the proposal in `term`. With a `copy`, it is proposed again if it is lost.
-    pub(super) fn send(&mut self, term: u64, copy: Option<Bytes>) {
-        self.stage = Stage::Sent { term, copy };
+    /// Whether the client is among those that are `gone`, or has reached its deadline. The deadline is checked here too,
+    /// because after a pause of the process the core may run before the network thread has noticed it.
+    pub(super) fn has_left(&self, gone: &BTreeSet<ReplyTo>, now: Moment) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= now) || gone.contains(&self.reply_to)
+    }
+
+    /// Whether the client would rather be refused than wait for a leader, and raft does not have its proposal.
+    pub(super) fn is_impatient(&self) -> bool {
+        self.fails_fast && matches!(self.stage, Stage::Queued)
+    }
+
+    /// Raft gets the proposal. With a `copy`, it is proposed again if it is lost.
+    pub(super) fn send(&mut self, term: u64, number: u64, copy: Option<Bytes>) {
+        self.stage = Stage::Sent { term, number, copy };
     }
 
     /// Prevents another attempt, because it cannot be known any more whether the first one is lost.
@@ -78,11 +105,11 @@ impl Waiter {
         matches!(self.stage, Stage::Sent { term, .. } if term < later_term)
     }
 
-    /// Returns the proposal if it is lost for good now that an entry of `applied_term` is applied. The caller must
-    /// queue it again.
-    pub(super) fn take_lost(&mut self, applied_term: u64) -> Option<Bytes> {
-        let Stage::Sent { term, copy } = &mut self.stage else { return None };
-        let data = copy.take_if(|_| *term < applied_term)?;
+    /// Returns the proposal if `is_lost` says, from its term and number, that it is lost for good. The caller must queue it
+    /// again.
+    pub(super) fn take_lost(&mut self, is_lost: impl Fn(u64, u64) -> bool) -> Option<Bytes> {
+        let Stage::Sent { term, number, copy } = &mut self.stage else { return None };
+        let data = copy.take_if(|_| is_lost(*term, *number))?;
         self.stage = Stage::Queued;
         Some(data)
     }
