@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"mainstay.dev/tests/interop/starter"
+	"mainstay.dev/tests/interop/suite/syncs"
 )
 
 // size is the number of members.
@@ -35,7 +36,7 @@ type cluster struct {
 	members [size]*starter.Process
 	// network and disks are nil unless they were requested.
 	network *network
-	disks   *[size]disk
+	disks   *[size]syncs.Disk
 }
 
 // startCluster returns when each member has acknowledged a write.
@@ -50,7 +51,7 @@ func startCluster(s server, with equipment) (_ *cluster, err error) {
 		}
 	}()
 	if with.disks {
-		c.disks = new([size]disk)
+		c.disks = new([size]syncs.Disk)
 	}
 	if with.network {
 		if c.network, err = newNetwork(c.number); err != nil {
@@ -93,7 +94,7 @@ func (c *cluster) start(member int) (err error) {
 	})
 	var prepare func() error
 	if c.disks != nil {
-		prepare = c.disks[member].attach
+		prepare = c.disks[member].Attach
 	}
 	c.members[member], err = logged(c.log(member), command, prepare)
 	return err

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"mainstay.dev/tests/interop/suite/syncs"
 )
 
 // The names of figures. Those that end with ", ms" are times.
@@ -101,10 +103,10 @@ func terminate(t *trial) (figures, error) {
 }
 
 func hang(t *trial) (figures, error) {
-	t.disks[t.leader].delay.Store(int64(forever))
+	t.disks[t.leader].AddDelay(syncs.Forever)
 	// This period is long enough for the leader to step down.
 	measured, err := t.survivors(2500 * time.Millisecond)
-	return measured, errors.Join(err, t.disks[t.leader].used())
+	return measured, errors.Join(err, used(&t.disks[t.leader]))
 }
 
 // survivors observes the clients of the followers for some time, and then until they are served.
@@ -126,9 +128,9 @@ func (t *trial) survivors(observe time.Duration) (figures, error) {
 func slowDisk(offset int) func(*trial) (figures, error) {
 	return func(t *trial) (figures, error) {
 		member := (t.leader + offset) % size
-		t.disks[member].delay.Store(int64(200 * time.Millisecond))
+		t.disks[member].AddDelay(200 * time.Millisecond)
 		time.Sleep(1500 * time.Millisecond)
-		if err := errors.Join(served(t.writers, t.begun), t.disks[member].used()); err != nil {
+		if err := errors.Join(served(t.writers, t.begun), used(&t.disks[member])); err != nil {
 			return nil, err
 		}
 		return figures{
@@ -139,8 +141,8 @@ func slowDisk(offset int) func(*trial) (figures, error) {
 }
 
 // used fails if the fault has had no effect, because the figures would then mean nothing.
-func (d *disk) used() error {
-	if d.delayed.Load() == 0 {
+func used(d *syncs.Disk) error {
+	if d.Delayed() == 0 {
 		return errors.New("no sync of the member was delayed")
 	}
 	return nil

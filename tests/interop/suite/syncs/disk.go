@@ -1,7 +1,10 @@
-package main
+// Package syncs delays a process's calls of fsync and fdatasync. The kernel reports them through seccomp,
+// because etcd does not use the C library, where they could be intercepted.
+package syncs
 
 import (
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,17 +13,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forever is the delay of a disk that hangs.
-const forever = time.Hour
+// Forever is the delay of a disk that hangs.
+const Forever = time.Hour
 
-// disk delays a member's calls of fsync and fdatasync. The kernel reports them through seccomp, because
-// etcd does not use the C library, where they could be intercepted.
-type disk struct {
+// recheck is the interval at which a waiting sync notices that the delay was shortened.
+const recheck = 25 * time.Millisecond
+
+// Disk delays the syncs of one member, across its restarts.
+type Disk struct {
+	// IsVolatile answers syncs without executing them. It suits tests without power
+	// cuts, in which a busy real disk would be a fault of its own.
+	IsVolatile bool
+
 	// delay is added to each sync, in nanoseconds.
-	delay atomic.Int64
-	// delayed counts the syncs that were delayed.
+	delay   atomic.Int64
 	delayed atomic.Int64
 }
+
+// AddDelay changes the delay of all syncs, including those that are waiting.
+func (d *Disk) AddDelay(change time.Duration) { d.delay.Add(int64(change)) }
+
+// Delayed counts the syncs that were delayed.
+func (d *Disk) Delayed() int64 { return d.delayed.Load() }
 
 // notification and response are the kernel's seccomp_notif and seccomp_notif_resp.
 type (
@@ -37,9 +51,13 @@ type (
 	}
 )
 
-// attach makes the syncs of the calling thread, and of the processes that it starts, wait for the disk.
-func (d *disk) attach() error {
+// Attach makes the syncs of the calling thread, and of the processes that it starts, wait for the disk.
+func (d *Disk) Attach() error {
 	const equals, returns = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+	answerFlags := uint32(unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE)
+	if d.IsVolatile {
+		answerFlags = 0
+	}
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // The number of the call.
 		{Code: equals, K: unix.SYS_FSYNC, Jt: 2},
@@ -57,47 +75,63 @@ func (d *disk) attach() error {
 	if errno != 0 {
 		return fmt.Errorf("cannot intercept syncs (it needs Linux 5.19): %w", errno)
 	}
-	go d.serve(listener)
+	go d.serve(listener, answerFlags)
 	return nil
 }
 
 // serve lets each sync continue after the delay, until the member has exited.
-func (d *disk) serve(listener uintptr) {
+func (d *Disk) serve(listener uintptr, answerFlags uint32) {
 	var waiting sync.WaitGroup
-	defer unix.Close(int(listener))
+	// The runtime's poller waits for this file, so that no thread blocks.
+	_ = unix.SetNonblock(int(listener), true)
+	file := os.NewFile(listener, "seccomp")
+	defer file.Close()
+	events, _ := file.SyscallConn()
 	defer waiting.Wait()
 	ended := make(chan struct{})
 	defer close(ended)
 	for {
 		poll := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-		if _, err := unix.Poll(poll, -1); err != nil {
-			continue
+		err := events.Read(func(uintptr) bool { ready, _ := unix.Poll(poll, 0); return ready != 0 })
+		if err != nil || poll[0].Revents&unix.POLLHUP != 0 {
+			return
 		}
 		if poll[0].Revents&unix.POLLIN == 0 {
-			return
+			continue
 		}
 		var call notification
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&call))); errno != 0 {
 			continue
 		}
 		proceed := func() {
-			answer := response{id: call.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
+			answer := response{id: call.id, flags: answerFlags}
 			for errno := unix.EINTR; errno == unix.EINTR; {
 				_, _, errno = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&answer)))
 			}
 		}
-		delay := time.Duration(d.delay.Load())
-		if delay == 0 {
+		if d.delay.Load() == 0 {
 			proceed()
 			continue
 		}
 		d.delayed.Add(1)
 		waiting.Go(func() {
-			select {
-			case <-time.After(delay):
-				proceed()
-			case <-ended:
-			}
+			d.wait(ended)
+			proceed()
 		})
+	}
+}
+
+// wait returns when the current delay has passed, or the member has exited.
+func (d *Disk) wait(ended <-chan struct{}) {
+	for begun := time.Now(); ; {
+		left := time.Duration(d.delay.Load()) - time.Since(begun)
+		if left <= 0 {
+			return
+		}
+		select {
+		case <-time.After(min(left, recheck)):
+		case <-ended:
+			return
+		}
 	}
 }
