@@ -21,7 +21,7 @@ func commandLine(bin Binary, opts Options, at ports) (string, []string, error) {
 	}
 	scheme := opts.scheme()
 	if opts.TLS != nil {
-		args = append(args, opts.TLS.flags()...)
+		args = append(args, opts.TLS.Flags()...)
 	}
 	if opts.Metrics {
 		args = append(args, "--listen-metrics-urls=http://"+at.metrics)

@@ -111,8 +111,8 @@ func (t *TLS) DialWithoutCert() grpc.DialOption {
 	return grpc.WithTransportCredentials(credentials.NewTLS(config))
 }
 
-// flags returns the same TLS flags that kubeadm uses.
-func (t *TLS) flags() []string {
+// Flags returns the same TLS flags that kubeadm uses.
+func (t *TLS) Flags() []string {
 	return []string{
 		"--cert-file=" + t.CertFile, "--key-file=" + t.KeyFile, "--trusted-ca-file=" + t.CAFile, "--client-cert-auth=true",
 		"--peer-cert-file=" + t.CertFile, "--peer-key-file=" + t.KeyFile, "--peer-trusted-ca-file=" + t.CAFile, "--peer-client-cert-auth=true",

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -11,12 +12,16 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// fatesPath is the table of what errors say about writes, relative to a package of the suite.
-const fatesPath = "../../../../contract/fates.tsv"
+// fatesPath is the table of what errors say about writes, relative to the top of the repository.
+const fatesPath = "contract/fates.tsv"
 
 // fates returns the rows of the table: what is matched, the value, and the fate.
 var fates = sync.OnceValue(func() [][]string {
 	text, err := os.ReadFile(fatesPath)
+	// Tests run in their package, and commands anywhere in the repository.
+	for dir, _ := os.Getwd(); err != nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		text, err = os.ReadFile(filepath.Join(dir, fatesPath))
+	}
 	if err != nil {
 		panic(err)
 	}
