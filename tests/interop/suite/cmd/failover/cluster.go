@@ -135,9 +135,13 @@ func listens(url string) error {
 	return starter.Listens("tcp", strings.TrimPrefix(url, "http://"))(ctx)
 }
 
-// client connects to one member. It does not retry calls, so that each error is seen when it arrives.
-func (c *cluster) client(member int) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{c.endpoint(member)}, MaxUnaryRetries: 1, Logger: zap.NewNop()})
+// client connects to these members. It has the default retries, so its errors are those that an application sees.
+func (c *cluster) client(members ...int) (*clientv3.Client, error) {
+	config := clientv3.Config{Logger: zap.NewNop()}
+	for _, member := range members {
+		config.Endpoints = append(config.Endpoints, c.endpoint(member))
+	}
+	return clientv3.New(config)
 }
 
 // ask makes a call with a short timeout over a new connection.

@@ -50,7 +50,7 @@ func newLoad() *load {
 
 // startLoad connects a writer and a linearizable reader to each member, and waits until all are served.
 func startLoad(c *cluster, pause time.Duration) (*load, error) {
-	l, value := newLoad(), strings.Repeat("v", 256)
+	l := newLoad()
 	for i := range size {
 		client, err := c.client(i)
 		if err != nil {
@@ -59,20 +59,29 @@ func startLoad(c *cluster, pause time.Duration) (*load, error) {
 		}
 		key := fmt.Sprint("load/", i)
 		l.clients = append(l.clients, client)
-		l.writers = append(l.writers, l.add(pause, func(ctx context.Context) error {
-			_, err := client.Put(ctx, key, value)
-			return err
-		}))
-		l.readers = append(l.readers, l.add(pause, func(ctx context.Context) error {
-			_, err := client.Get(ctx, key)
-			return err
-		}))
+		l.writers = append(l.writers, l.add(pause, put(client, key)))
+		l.readers = append(l.readers, l.add(pause, get(client, key)))
 	}
 	if err := served(l.all(), time.Now()); err != nil {
 		l.stop()
 		return nil, err
 	}
 	return l, nil
+}
+
+func put(client *clientv3.Client, key string) func(context.Context) error {
+	value := strings.Repeat("v", 256)
+	return func(ctx context.Context) error {
+		_, err := client.Put(ctx, key, value)
+		return err
+	}
+}
+
+func get(client *clientv3.Client, key string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := client.Get(ctx, key)
+		return err
+	}
 }
 
 func (l *load) add(pause time.Duration, request func(context.Context) error) *caller {

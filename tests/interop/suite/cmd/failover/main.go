@@ -1,5 +1,5 @@
-// Command failover measures how long clients wait when one member is in trouble, for Mainstay and
-// for etcd 3.7. docs/failover.md describes the method.
+// Command failover measures how long clients wait, and how many of their calls fail, when one member is in
+// trouble, for Mainstay and for etcd 3.7. docs/failover.md describes the method.
 //
 //	MAINSTAY_BIN=target/dist/mainstay go run ./cmd/failover [-rows kill,cut] [-servers mainstay] [-runs 3] [-write]
 //
@@ -21,7 +21,7 @@ import (
 
 var (
 	rowNames    = flag.String("rows", "table", "rows or groups of rows, or all; -list shows them")
-	serverNames = flag.String("servers", "mainstay,etcd", "servers to measure")
+	serverNames = flag.String("servers", "mainstay,etcd", "servers to measure; released, which MAINSTAY_RELEASED names, can take the place of etcd")
 	runs        = flag.Int("runs", 3, "runs of each other row of the table; their median is shown")
 	kills       = flag.Int("kills", 100, "kills of which the rows kill and kills are the median and the worst")
 	kubeKills   = flag.Int("kube-kills", 20, "kills in the rows with kube-apiserver, which KUBE_APISERVER names")
@@ -131,8 +131,14 @@ func chooseServers(names []string) (servers []server, err error) {
 			s.bin, err = harness.Target()
 		case "etcd":
 			s.bin, err = harness.Etcd("3.7")
+		case "released":
+			s.bin = harness.Binary{Path: os.Getenv("MAINSTAY_RELEASED"), Prefix: []string{"server"}}
+			if s.bin.Path == "" || *write || slices.Contains(names, "etcd") {
+				err = errors.New("the server released needs MAINSTAY_RELEASED, and excludes etcd and -write")
+			}
+			columns[1].name, columns[1].title = name, "the release"
 		default:
-			err = fmt.Errorf("there is no server %q: choose mainstay or etcd", name)
+			err = fmt.Errorf("there is no server %q: choose mainstay, etcd or released", name)
 		}
 		if err != nil {
 			return nil, err

@@ -17,8 +17,6 @@ const (
 	failedPuts  = "failed puts there"
 	ownMedian   = "put p50 of its own clients, ms"
 	otherMedian = "put p50 at the other members, ms"
-	firstError  = "until its writer and its reader get an error, ms"
-	nextError   = "their next calls fail after, ms"
 )
 
 // row is one kind of fault.
@@ -32,7 +30,6 @@ type row struct {
 var (
 	ofLeader = []string{writerWait, readerWait, failedPuts}
 	ofDisk   = []string{ownMedian, otherMedian}
-	ofCut    = []string{firstError, nextError}
 
 	withDisks   = equipment{disks: true}
 	withNetwork = equipment{network: true}
@@ -46,9 +43,10 @@ var rows = []row{
 	{"hang", "table", "the leader's disk hangs", ofLeader, medians(withDisks, hang)},
 	{"slow-follower", "table", "a follower's syncs take 200 ms", ofDisk, medians(withDisks, slowDisk(1))},
 	{"slow-leader", "table", "the leader's syncs take 200 ms", ofDisk, medians(withDisks, slowDisk(0))},
-	{"cut", "table", "a follower is cut off from all", ofCut, medians(withNetwork, cutOff(1, true))},
-	{"cut-link", "table", "a follower is cut off from the leader alone", ofCut, medians(withNetwork, cutOff(1, false))},
-	{"cut-leader", "table", "the leader is cut off from all", append(ofCut, writerWait), medians(withNetwork, cutOff(0, true))},
+	{"cut-short", "table", "a follower is cut off for 3 s", ofCut, cutOff(1, 3*time.Second, true)},
+	{"cut", "table", "a follower is cut off for 10 s", ofCut, cutOff(1, 10*time.Second, true)},
+	{"cut-link", "table", "a follower is cut off from the leader alone for 10 s", ofCut, cutOff(1, 10*time.Second, false)},
+	{"cut-leader", "table", "the leader is cut off for 10 s", ofCut, cutOff(0, 10*time.Second, true)},
 	{"txn", "table", "a Txn with 16 compares over all keys", ofTxn, largeTxn},
 	{"plot", "plot", "write latency across a kill", nil, plotKill},
 	{"kube", "kubernetes", "it knows one member, which survives", ofKube, kube(false)},
@@ -146,37 +144,4 @@ func used(d *syncs.Disk) error {
 		return errors.New("no sync of the member was delayed")
 	}
 	return nil
-}
-
-// cutOff cuts the leader off if offset is 0, otherwise a follower.
-func cutOff(offset int, fromAll bool) func(*trial) (figures, error) {
-	return func(t *trial) (figures, error) {
-		member := (t.leader + offset) % size
-		t.network.set(faults{cut: func(a, b int) bool { return a == member && (fromAll || b == t.leader) }})
-		own := []*caller{t.writers[member], t.readers[member]}
-		t.yieldWhenStuck(own)
-		measured := figures{}
-		for _, c := range own {
-			var failed []call
-			err := until(func() error {
-				failed = slices.DeleteFunc(slices.Clone(c.since(t.begun)), func(c call) bool { return c.err == nil })
-				if len(failed) < 2 {
-					return errors.New("a client of the member that is cut off gets no errors")
-				}
-				return nil
-			})
-			if err != nil {
-				return nil, err
-			}
-			measured[firstError] = max(measured[firstError], milliseconds(failed[0].ended.Sub(t.begun)))
-			measured[nextError] = max(measured[nextError], failed[1].milliseconds())
-		}
-		failures(own, t.begun)
-		if member == t.leader {
-			survivors, err := t.survivors(0)
-			measured[writerWait] = survivors[writerWait]
-			return measured, err
-		}
-		return measured, nil
-	}
 }
