@@ -24,6 +24,8 @@ type Disk struct {
 	// IsVolatile answers syncs without executing them. It suits tests without power
 	// cuts, in which a busy real disk would be a fault of its own.
 	IsVolatile bool
+	// ReservesNothing fails fallocate, as some file systems do.
+	ReservesNothing bool
 
 	// delay is added to each sync, in nanoseconds.
 	delay   atomic.Int64
@@ -58,11 +60,17 @@ func (d *Disk) Attach() error {
 	if d.IsVolatile {
 		answerFlags = 0
 	}
+	reserve := uint32(unix.SECCOMP_RET_ALLOW)
+	if d.ReservesNothing {
+		reserve = unix.SECCOMP_RET_ERRNO | uint32(unix.EOPNOTSUPP)
+	}
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // The number of the call.
-		{Code: equals, K: unix.SYS_FSYNC, Jt: 2},
-		{Code: equals, K: unix.SYS_FDATASYNC, Jt: 1},
+		{Code: equals, K: unix.SYS_FSYNC, Jt: 4},
+		{Code: equals, K: unix.SYS_FDATASYNC, Jt: 3},
+		{Code: equals, K: unix.SYS_FALLOCATE, Jt: 1},
 		{Code: returns, K: unix.SECCOMP_RET_ALLOW},
+		{Code: returns, K: reserve},
 		{Code: returns, K: unix.SECCOMP_RET_USER_NOTIF},
 	}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {

@@ -85,7 +85,8 @@ func startCluster(bin harness.Binary, logDir string, schedules ...Schedule) (_ *
 		return slices.ContainsFunc(schedules, func(s Schedule) bool { return s.has(is) })
 	}
 	for position := range schedules[0].size {
-		m := &member{position: position, state: "new", disk: syncs.Disk{IsVolatile: true}}
+		// etcd would reserve 123 MB for each member. Mainstay reserves little, and would otherwise write that.
+		m := &member{position: position, state: "new", disk: syncs.Disk{IsVolatile: true, ReservesNothing: !bin.IsMainstay()}}
 		if err := errors.Join(c.reserve(&m.client, needs(fault.isOfClientLinks)), c.reserve(&m.peer, needs(fault.isOfLinks))); err != nil {
 			return nil, err
 		}

@@ -24,8 +24,9 @@ func (c clock) sleepUntil(second float64) { time.Sleep(duration(second - c.now()
 
 func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 
-// inject plays the faults of a schedule, and returns when all have ended.
-func (c *cluster) inject(s Schedule, byRole []*member, t clock) (failure error) {
+// inject plays the faults of a schedule, and returns when all have ended. The lag is the longest time by which
+// a fault began or ended late, in seconds: on a busy disk, a killed process can take seconds to exit.
+func (c *cluster) inject(s Schedule, byRole []*member, t clock) (lag float64, failure error) {
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	for _, f := range s.faults {
@@ -38,22 +39,29 @@ func (c *cluster) inject(s Schedule, byRole []*member, t clock) (failure error) 
 			}
 		}
 		for n, r := range f.who {
-			all.Go(func() {
-				t.sleepUntil(float64(f.at))
-				err := c.change(f.kind, byRole[r], farEnds, 1)
-				if t.sleepUntil(f.end(n)); err == nil {
-					err = c.change(f.kind, byRole[r], farEnds, -1)
+			changeAt := func(second float64, by int) bool {
+				t.sleepUntil(second)
+				err := c.change(f.kind, byRole[r], farEnds, by)
+				mu.Lock()
+				defer mu.Unlock()
+				// A change of members takes as long as the cluster needs.
+				if f.kind != "replace" {
+					lag = max(lag, t.now()-second)
 				}
 				if err != nil {
-					mu.Lock()
-					defer mu.Unlock()
 					failure = errors.Join(failure, fmt.Errorf("%s:%s: %w", f.kind, r, err))
+				}
+				return err == nil
+			}
+			all.Go(func() {
+				if changeAt(float64(f.at), 1) {
+					changeAt(f.end(n), -1)
 				}
 			})
 		}
 	}
 	all.Wait()
-	return failure
+	return lag, failure
 }
 
 // change begins a fault of one member if by is 1, and ends it if by is -1.

@@ -143,7 +143,7 @@ func (p *controlPlane) start(program string, args ...string) (*starter.Process, 
 func (p *controlPlane) keepsLeadership(s Schedule) bool {
 	byRole, err := p.prepare(s)
 	if err == nil {
-		err = p.store.inject(s, byRole, clock{time.Now()})
+		_, err = p.store.inject(s, byRole, clock{time.Now()})
 	}
 	if err == nil {
 		err = p.store.awaitService()

@@ -135,14 +135,16 @@ func play(o order) (*Run, error) {
 	run, t := &Run{Schedule: o.Schedule}, clock{time.Now().Add(warmUp)}
 	recovered := make(chan error)
 	go func() {
-		err := errors.Join(c.inject(s, byRole, t), c.awaitService())
-		run.Recovery = t.now() - s.end()
+		lag, err := c.inject(s, byRole, t)
+		err = errors.Join(err, c.awaitService())
+		run.Recovery, run.Lag = t.now()-s.end(), lag
 		recovered <- err
 	}()
-	run.Calls, run.Lag = l.call(t, s.end()+tail.Seconds())
+	calls, lag := l.call(t, s.end()+tail.Seconds())
 	if err := <-recovered; err != nil {
 		return nil, err
 	}
+	run.Calls, run.Lag = calls, max(run.Lag, lag)
 	_, lastTerm, err := c.cast()
 	if err != nil {
 		return nil, err

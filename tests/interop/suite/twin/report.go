@@ -112,6 +112,8 @@ func (j *Judge) Summary(outcomes []Outcome) string {
 	totals := []Figure{
 		{Name: "writes, all endpoints", of: calls(writesOfAll)}, {Name: "writes, pinned", of: calls(pinnedWrites)},
 		{Name: "reads, all endpoints", of: calls(readsOfAll)}, {Name: "reads, pinned", of: calls(pinnedReads)},
+		{Name: "writes that succeed after more than 7 s, all endpoints", of: writesOfAll.lateSuccesses},
+		{Name: "writes that succeed after more than 7 s, pinned", of: pinnedWrites.lateSuccesses},
 	}
 	for _, f := range slices.Concat(totals, Figures) {
 		fmt.Fprintf(&text, "| %s | %.0f | %.0f |\n", f.Name, f.sum(first[reference]), f.sum(first[candidate]))
