@@ -64,12 +64,6 @@ func (k class) failures(r *Run) float64 {
 	return count(r.Calls, func(c *Call) bool { return k.contains(c) && c.hasFailed() })
 }
 
-// lateSuccesses counts the calls that have outlasted the servers' request timeout.
-func (k class) lateSuccesses(r *Run) float64 {
-	const requestTimeout = 7
-	return count(r.Calls, func(c *Call) bool { return k.contains(c) && !c.hasFailed() && c.End-c.Start > requestTimeout })
-}
-
 // longestWait is the longest time from the start of a call until it, or a later one of its client, succeeded.
 func (k class) longestWait(r *Run) (longest float64) {
 	// firstSuccess contains, for each client, the earliest end of a success among the calls that were visited.

@@ -114,7 +114,7 @@ func (j *Judge) weigh(o *Outcome) {
 			o.Better = append(o.Better, f.Name)
 		case !f.isWorse(o.Runs[candidate], o.Runs[reference]):
 		// Trades are made with etcd, and excuse nothing between two builds of Mainstay.
-		case !j.Servers[reference].IsMainstay() && tradeFor(o.Schedule, f.Name) != "":
+		case !j.Servers[reference].IsMainstay() && tradeFor(*o, f.Name) != "":
 			o.Traded = append(o.Traded, f.Name)
 		default:
 			o.Worse = append(o.Worse, f.Name)

@@ -2,8 +2,10 @@ package twin
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -58,6 +60,43 @@ func TestDifferenceMustShowInEveryRun(t *testing.T) {
 		}
 		if o := j.Compare(s); o.Verdict() != c.want || o.IsAccepted() == (c.want == "loss") {
 			t.Errorf("%v: %s", c.elections, o)
+		}
+	}
+}
+
+func TestTradesCoverOnlyTheirSituations(t *testing.T) {
+	for _, c := range []struct {
+		schedule, figure string
+		elections        int
+		isTraded         bool
+	}{
+		{"3 kill:F2,F1@0+3", "lost leases, pinned", 0, true},
+		{"3 cut:L@0+3", "lost leases, pinned", 0, true},
+		{"3 kill:F2,F1@0+3", "failed writes, pinned", 0, false},
+		{"3 cut:F1@0+8", "lost leases, pinned", 1, false},
+		{"1 pause:L@0+7", "expired leases, pinned", 0, false},
+		{"3 kill:F2@0+3 stall:F2,L@0+5", "expired leases, pinned", 1, true},
+		{"3 kill:F2@0+3 stall:F2,L@0+5", "expired leases, pinned", 0, false},
+		{"3 kill:F2@0+2 stall:L@0+5", "expired leases, pinned", 1, false},
+	} {
+		o := Outcome{Schedule: mustParse(t, c.schedule), Runs: [2][]*Run{{{Elections: c.elections}}}}
+		if title := tradeFor(o, c.figure); (title != "") != c.isTraded {
+			t.Errorf("%+v: %q", c, title)
+		}
+	}
+}
+
+func TestTradesAreStated(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/replacing-etcd.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, trade := range trades {
+		if !strings.Contains(string(page), "| "+trade.title+" |") || situations[trade.situation] == nil {
+			t.Errorf("%q needs a row on the page, and a known situation", trade.title)
+		}
+		for _, name := range trade.figures {
+			figureNamed(t, name)
 		}
 	}
 }

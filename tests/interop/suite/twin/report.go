@@ -39,7 +39,7 @@ func (j *Judge) Details(o Outcome) string {
 		case slices.Contains(o.Worse, f.Name):
 			addRow(f, "WORSE")
 		case slices.Contains(o.Traded, f.Name):
-			addRow(f, "traded: "+tradeFor(o.Schedule, f.Name))
+			addRow(f, "traded: "+tradeFor(o, f.Name))
 		case slices.Contains(o.Better, f.Name):
 			addRow(f, "better")
 		default:
@@ -112,8 +112,6 @@ func (j *Judge) Summary(outcomes []Outcome) string {
 	totals := []Figure{
 		{Name: "writes, all endpoints", of: calls(writesOfAll)}, {Name: "writes, pinned", of: calls(pinnedWrites)},
 		{Name: "reads, all endpoints", of: calls(readsOfAll)}, {Name: "reads, pinned", of: calls(pinnedReads)},
-		{Name: "writes that succeed after more than 7 s, all endpoints", of: writesOfAll.lateSuccesses},
-		{Name: "writes that succeed after more than 7 s, pinned", of: pinnedWrites.lateSuccesses},
 	}
 	for _, f := range slices.Concat(totals, Figures) {
 		fmt.Fprintf(&text, "| %s | %.0f | %.0f |\n", f.Name, f.sum(first[reference]), f.sum(first[candidate]))

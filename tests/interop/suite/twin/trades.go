@@ -32,22 +32,35 @@ func rows(table string) (all [][]string) {
 	return all
 }
 
-// situations limit trades to the schedules in which their cause can occur.
-var situations = map[string]func(Schedule) bool{
-	"a running member reaches no quorum": Schedule.isolatesMember,
+// situations limit trades to the outcomes in which their cause can have occurred.
+var situations = map[string]func(Outcome) bool{
+	"the leader reaches no quorum": func(o Outcome) bool {
+		s := o.Schedule
+		// Once a fault has hit the first leader, any member may lead.
+		mayChange := s.has(func(f fault) bool { return slices.Contains(f.who, leader) })
+		return s.lasts(step, func(r role, second float64) bool {
+			return (r == leader || mayChange) && s.connects(r, r, second) && !s.reachesQuorum(r, second)
+		})
+	},
+	"a member is out of reach for 3 s, and etcd has an election": func(o Outcome) bool {
+		s := o.Schedule
+		isOut := s.lasts(3, func(r role, second float64) bool {
+			return !s.reachesQuorum(r, second) || !s.connects(r, clients, second)
+		})
+		return isOut && slices.ContainsFunc(o.Runs[reference], func(r *Run) bool { return r.Elections > 0 })
+	},
 }
 
-// isolatesMember reports whether at some time a running member has working links to less than a quorum.
-func (s Schedule) isolatesMember() bool {
-	for second := 0.25; second < s.end(); second += 0.5 {
-		for r := range role(s.size) {
-			reached := 0
-			for other := range role(s.size) {
-				if s.connects(r, other, second) {
-					reached++
-				}
-			}
-			if 0 < reached && reached <= s.size/2 {
+// step is the time in which no fault begins or ends, in seconds.
+const step = 0.5
+
+// lasts reports whether a condition holds for one member for this many seconds in a row.
+func (s Schedule) lasts(seconds float64, holds func(r role, second float64) bool) bool {
+	for r := range role(s.size) {
+		for second, held := step/2, 0.0; second < s.end(); second += step {
+			if held += step; !holds(r, second) {
+				held = 0
+			} else if held >= seconds {
 				return true
 			}
 		}
@@ -55,7 +68,17 @@ func (s Schedule) isolatesMember() bool {
 	return false
 }
 
-// connects reports whether two members run and hear each other.
+func (s Schedule) reachesQuorum(r role, second float64) bool {
+	reached := 0
+	for other := range role(s.size) {
+		if s.connects(r, other, second) {
+			reached++
+		}
+	}
+	return reached > s.size/2
+}
+
+// connects reports whether two ends of a link run and hear each other.
 func (s Schedule) connects(a, b role, second float64) bool {
 	return !s.has(func(f fault) bool {
 		for n, r := range f.who {
@@ -76,9 +99,9 @@ func (s Schedule) connects(a, b role, second float64) bool {
 }
 
 // tradeFor returns the title of the trade that accepts a loss, or "".
-func tradeFor(s Schedule, figure string) string {
+func tradeFor(o Outcome, figure string) string {
 	for _, t := range trades {
-		if slices.Contains(t.figures, figure) && situations[t.situation](s) {
+		if slices.Contains(t.figures, figure) && situations[t.situation](o) {
 			return t.title
 		}
 	}
