@@ -100,6 +100,8 @@ fn check_own_key(
     }
     match value {
         Json::String(text) => flag.check_value(text),
+        // A template with an unset variable leaves this, and the member would write plaintext.
+        Json::Null if name.contains("encrypt") => flag.check_value(""),
         Json::Null => {
             notices.push(
                 Notice::warn("a key in the configuration file has no value; it is ignored").with("key", name),

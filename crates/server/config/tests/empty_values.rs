@@ -32,6 +32,20 @@ fn an_own_flag_needs_a_value_unless_its_help_says_what_none_means() {
 }
 
 #[test]
+fn a_key_for_encryption_without_a_value_is_refused() {
+    for name in
+        ["backup-encrypt-to", "encryption-key-file", "encryption-key-command", "encryption-kms-socket"]
+    {
+        assert!(
+            from_file(&format!("backup-to: /b\n{name}:\n")).contains(&format!("--{name} is empty")),
+            "{name}"
+        );
+    }
+    let of_etcd = "wal-dir:\nclient-transport-security:\n  cert-file:\n";
+    World { files: &[("f", of_etcd)], ..World::default() }.settings(&["--config-file=f"]);
+}
+
+#[test]
 fn an_empty_location_of_backups_is_logged() {
     let is_logged = |args| lines(&settings(args)).iter().any(|line| line.contains("takes no backups"));
     assert!(is_logged(&["--backup-to="]) && !is_logged(&[]) && !is_logged(&["--backup-to=/b"]));
