@@ -28,7 +28,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "cmdline",
         ],
     ),
-    ("crates/net", &["dial", "http2", "serve"]),
+    ("crates/net", &["dial", "http2", "serve", "routes"]),
     ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state", "quota"]),
     (
@@ -43,7 +43,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
         ],
     ),
     ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor"]),
-    ("crates/server", &["config", "routes", "node", "peer", "rpc", "webpage", "ui", "traces"]),
+    ("crates/server", &["config", "node", "peer", "rpc", "webpage", "ui", "traces"]),
     (
         "crates/kubernetes",
         &[

@@ -7,7 +7,7 @@ use crate::{Access, Port, Program, Route};
 const INTRODUCTION: &str = "\
 # Who may call what
 
-<!-- Generated from crates/server/routes/src/table.rs by `UPDATE_DOCS=1 cargo test -p routes`. -->
+<!-- Generated from crates/net/routes/src/table.rs by `UPDATE_DOCS=1 cargo test -p routes`. -->
 
 These are all HTTP routes of a member, of `grpc-proxy`, `fleet` and `ui`. Any other path returns 404. A path that ends with `/` includes the paths below it.
 The client ports also serve gRPC, where each call needs the permission in the column `auth_class` of [`contract/grpc.tsv`](../contract/grpc.tsv). The proxy passes on the token of its caller.
