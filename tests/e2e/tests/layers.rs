@@ -26,6 +26,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "signing",
             "proto",
             "cmdline",
+            "advice",
         ],
     ),
     ("crates/net", &["dial", "http2", "serve", "routes"]),
@@ -42,7 +43,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "load-client",
         ],
     ),
-    ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor"]),
+    ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor", "survey"]),
     ("crates/server", &["config", "node", "peer", "rpc", "webpage", "ui", "traces"]),
     (
         "crates/kubernetes",

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use advice::{Advice, Command, mainstay};
+
 use crate::{
     name::Name,
     rule::{Resource, Target},
@@ -57,20 +59,20 @@ impl fmt::Display for Exceeded {
             Resource::Leases => "revoke leases",
             Resource::Watches => "cancel watches",
         };
-        write!(f, "; {remedy}, or have root run `{}`", target.raise_command(*resource))
+        write!(f, "; {remedy}, or have root run `{}`", Advice::from(target.raise_command(*resource)).encode())
     }
 }
 
 impl Target {
     /// The command that changes a limit of this target, with a placeholder for the amount.
-    pub fn raise_command(&self, resource: Resource) -> String {
+    pub fn raise_command(&self, resource: Resource) -> Command {
         let arguments = self.arguments();
         match resource {
-            Resource::Bytes => format!("mainstay quota set --bytes SIZE {arguments}"),
-            Resource::Keys => format!("mainstay quota set --keys N {arguments}"),
-            Resource::WriteRate => format!("mainstay quota set --write-rate SIZE/s {arguments}"),
-            Resource::Leases => format!("mainstay quota set --leases N {arguments}"),
-            Resource::Watches => format!("mainstay quota set --watches N {arguments}"),
+            Resource::Bytes => mainstay!("quota set --bytes SIZE {arguments}"),
+            Resource::Keys => mainstay!("quota set --keys N {arguments}"),
+            Resource::WriteRate => mainstay!("quota set --write-rate SIZE/s {arguments}"),
+            Resource::Leases => mainstay!("quota set --leases N {arguments}"),
+            Resource::Watches => mainstay!("quota set --watches N {arguments}"),
         }
     }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Announced {
 
 fn announce(finding: &Finding) {
     log!(Warn, "found a problem", "finding" => finding.kind.id(), "severity" => finding.weight.name(),
-        "what" => finding.title(), "advice" => finding.next.clone());
+        "what" => finding.title(), "advice" => finding.next.encode());
 }
 
 impl Announced {
@@ -86,7 +86,7 @@ mod tests {
             what,
             at: Vec::new(),
             why: String::new(),
-            next: String::new(),
+            next: "".into(),
             cure: Vec::new(),
         }
     }

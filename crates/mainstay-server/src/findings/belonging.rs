@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use advice::{advice, mainstay};
 use doctor::{Action, Finding, Kind, Step, Weight};
 use node::Origin;
 use peer::Rejection;
@@ -51,7 +52,7 @@ fn of_rejection(own: MemberId, by: MemberId, rejection: &Rejection) -> Finding {
             Kind::OtherFounding,
             format!("member {by} belongs to founding {theirs} of the cluster, and this one to founding {own}"),
             "members that started with empty or restored directories have created the cluster again. The two hold different data and exchange none; the majority may be the side that has lost it",
-            "delete and replace nothing yet. Stop the members, and compare their directories with `mainstay recover plan DATA-DIR`. To keep the data of a minority, run that with its directories alone; otherwise move its directories away, and start it with --replace-lost-member".to_owned(),
+            advice!("delete and replace nothing yet. Stop the members, and compare their directories with `{}`. To keep the data of a minority, run that with its directories alone; otherwise move its directories away, and start it with --replace-lost-member", mainstay!("recover plan DATA-DIR")),
             // Only a person can choose which data to give up.
             Vec::new(),
         ),
@@ -63,24 +64,16 @@ fn of_rejection(own: MemberId, by: MemberId, rejection: &Rejection) -> Finding {
                 _ => format!("this member and member {by} were restored from different snapshots"),
             },
             "restored keys are in no log entry, so the two would serve different data. They exchange none",
-            "to keep the data of a snapshot, stop all members that were not restored from it, move their directories away, and restore them from it too. To keep the data of members that serve, stop the others, move their directories away, and start them with --replace-lost-member".to_owned(),
+            "to keep the data of a snapshot, stop all members that were not restored from it, move their directories away, and restore them from it too. To keep the data of members that serve, stop the others, move their directories away, and start them with --replace-lost-member".into(),
             Vec::new(),
         ),
         Rejection::Unconfirmed(reason) => (
             Kind::MemberRefused,
             format!("member {by} sends no messages to this one: {reason}"),
             "with authentication, members only talk to a member that they reach at its peer URL, or whose certificate is a member's. The cluster itself may be well",
-            format!("make the peer URL in `mainstay member list` lead to this member (DNS, firewall), or change it at another member with `mainstay member update {own} PEER_URL`; no restart is needed"),
+            advice!("make the peer URL in `{}` lead to this member (DNS, firewall), or change it at another member with `{}`; no restart is needed", mainstay!("member list"), mainstay!("member update {own} PEER_URL")),
             vec![Step::of(Action::FixNetwork)],
         ),
     };
-    Finding {
-        kind,
-        weight: Weight::Fail,
-        what,
-        at: Vec::new(),
-        why: why.into(),
-        next: next.as_str().into(),
-        cure,
-    }
+    Finding { kind, weight: Weight::Fail, what, at: Vec::new(), why: why.into(), next, cure }
 }

@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use advice::{Advice, advice, mainstay};
 use doctor::{Action, Authorities, Finding, Holder, Kind, Step, Weight, authority_id, trust::Der};
 use rustls::pki_types::CertificateDer;
 use serve::Acceptor;
@@ -90,7 +91,7 @@ impl Certificates {
         let clients = self.recent_clients();
         let mut found = Vec::new();
         let mut ends = BTreeMap::new();
-        let mut judge = |holder: Holder, validity: Validity, next: String| {
+        let mut judge = |holder: Holder, validity: Validity, next: Advice| {
             let end = ends.entry(holder).or_insert(validity.not_after);
             *end = validity.not_after.min(*end);
             found.extend(holder.finding(validity, now, next));
@@ -120,8 +121,11 @@ impl Certificates {
         let worst =
             clients.iter().map(|client| client.validity).min_by_key(|one| (!one.is_due(now), one.not_after));
         if let Some(worst) = worst {
-            let next = "the member's log names the client. Renew its certificate, for example with `mainstay cert renew`, and let it connect to these members with the new file";
-            judge(Holder::Client, worst, next.into());
+            let next = advice!(
+                "the member's log names the client. Renew its certificate, for example with `{}`, and let it connect to these members with the new file",
+                mainstay!("cert renew")
+            );
+            judge(Holder::Client, worst, next);
         }
         ends.extend(
             clients.iter().map(|client| client.validity.not_after).min().map(|end| (Holder::Client, end)),
@@ -135,24 +139,26 @@ impl Certificates {
         found
     }
 
-    fn renewal(&self, name: &str, file: &Path) -> String {
+    fn renewal(&self, name: &str, file: &Path) -> Advice {
         let file = shell_path(file);
         match self.trust.members {
-            Some(_) => format!(
-                "run `mainstay cert renew {}` where ca.key is, and copy the new certificate to {file}; no restart is needed",
-                shell_word(name)
+            Some(_) => advice!(
+                "run `{}` where ca.key is, and copy the new certificate to {file}; no restart is needed",
+                mainstay!("cert renew {}", shell_word(name))
             ),
-            None => format!("renew {file}; no restart is needed"),
+            None => advice!("renew {file}; no restart is needed"),
         }
     }
 
-    fn renewal_of_authority(&self, file: &Path) -> String {
+    fn renewal_of_authority(&self, file: &Path) -> Advice {
         let file = shell_path(file);
         match self.trust.members {
-            Some(_) => format!(
-                "run `mainstay cert renew ca --days 3650` and `mainstay cert renew` where ca.key is, and copy ca.crt to {file} and to all clients"
+            Some(_) => advice!(
+                "run `{}` and `{}` where ca.key is, and copy ca.crt to {file} and to all clients",
+                mainstay!("cert renew ca --days 3650"),
+                mainstay!("cert renew")
             ),
-            None => format!("renew the authority in {file}, and at all clients; no restart is needed"),
+            None => advice!("renew the authority in {file}, and at all clients; no restart is needed"),
         }
     }
 
@@ -226,7 +232,7 @@ fn of_files(acceptor: &Acceptor) -> Option<Finding> {
 
 fn of_stray_list(acceptor: &Acceptor) -> Option<Finding> {
     let authority = acceptor.tls.trusted_ca.as_ref().filter(|_| acceptor.files.current().has_stray_list)?;
-    let next = format!(
+    let next = advice!(
         "copy the current ca.crl to {}, or remove that file",
         shell_path(&authority.with_extension("crl"))
     );
@@ -244,8 +250,9 @@ fn of_stray_list(acceptor: &Acceptor) -> Option<Finding> {
 fn of_own_revocation(acceptor: &Acceptor) -> Option<Finding> {
     let loaded = acceptor.files.current();
     loaded.tls.users.as_ref()?.check_distrust(&loaded.chain).err()?;
-    let next = format!(
-        "run `mainstay cert member NAME HOST --overwrite` where ca.key is, and copy both files to {} and {}; or remove the member",
+    let next = advice!(
+        "run `{}` where ca.key is, and copy both files to {} and {}; or remove the member",
+        mainstay!("cert member NAME HOST --overwrite"),
         shell_path(&acceptor.tls.cert),
         shell_path(&acceptor.tls.key)
     );

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use advice::{advice, mainstay};
 use doctor::{Action, Finding, Kind, Step, Weight};
 use node::Summary;
 use proto::etcdserverpb as pb;
@@ -93,7 +94,7 @@ fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
         what: format!("the disk has {} MiB free, and should have {}", free >> 20, needed >> 20),
         at: Vec::new(),
         why: "on a full disk writes are refused, and the database cannot be defragmented".into(),
-        next: format!("free space on the disk of {}, or grow it; no restart is needed", shell_path(dir)),
+        next: advice!("free space on the disk of {}, or grow it; no restart is needed", shell_path(dir)),
         cure: vec![Step::of(Action::FixDisk)],
     })
 }
@@ -119,7 +120,7 @@ fn of_ignored(ignored: &config::Ignored) -> Finding {
         what: ignored.what.clone(),
         at: Vec::new(),
         why: "the member runs without the protection that the setting should give".into(),
-        next: ignored.next.clone(),
+        next: ignored.next.as_str().into(),
         cure: vec![Step::of(Action::FixSettings)],
     }
 }
@@ -140,10 +141,9 @@ fn of_peer_urls(listed: &pb::Member, advertised: &[String]) -> Option<Finding> {
         ),
         at: Vec::new(),
         why: "other members connect to the URLs in the list".into(),
-        next: format!(
-            "if the list is wrong, run `mainstay etcdctl member update {:x} --peer-urls {}`; otherwise correct `--initial-advertise-peer-urls`",
-            listed.id,
-            shell_word(&advertised)
+        next: advice!(
+            "if the list is wrong, run `{}`; otherwise correct `--initial-advertise-peer-urls`",
+            mainstay!("etcdctl member update {:x} --peer-urls {}", listed.id, shell_word(&advertised))
         ),
         cure: Vec::new(),
     })

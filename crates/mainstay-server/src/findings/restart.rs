@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use advice::{Advice, advice, mainstay};
 use doctor::{Finding, Kind, Weight};
 use usertext::escape::shell_path;
 
@@ -17,7 +18,7 @@ pub(crate) struct NextStart {
     file: Option<(PathBuf, Vec<u8>)>,
 }
 
-fn finding(weight: Weight, what: String, why: &str, next: &str) -> Finding {
+fn finding(weight: Weight, what: String, why: &str, next: impl Into<Advice>) -> Finding {
     Finding {
         kind: Kind::RestartUnsafe,
         weight,
@@ -78,7 +79,10 @@ pub(super) fn of_missing(path: &Path) -> Option<Finding> {
         Weight::Fail,
         format!("{} is gone", shell_path(path)),
         "the member's copy of the data ends with its process",
-        "do not stop it yet. Move the directory back if you can. Otherwise run `mainstay backup now --to DIRECTORY` at once; then, if the others are a quorum, restart a voter with an empty directory and `--replace-lost-member`, or remove a learner and add it again",
+        advice!(
+            "do not stop it yet. Move the directory back if you can. Otherwise run `{}` at once; then, if the others are a quorum, restart a voter with an empty directory and `--replace-lost-member`, or remove a learner and add it again",
+            mainstay!("backup now --to DIRECTORY")
+        ),
     ))
 }
 

@@ -6,6 +6,7 @@ use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
 };
 
+use advice::advice;
 use doctor::{Action, Finding, Kind, Step, Weight};
 use rustls::{
     CertificateError,
@@ -38,7 +39,7 @@ fn finding(problem: &str, file: &Path, remedy: &str) -> Finding {
         what: format!("the peer certificate {problem}"),
         at: Vec::new(),
         why: "members are both servers and clients of each other, and refuse new connections with it".into(),
-        next: format!("issue {} again, {remedy}; no restart is needed", shell_path(file)),
+        next: advice!("issue {} again, {remedy}; no restart is needed", shell_path(file)),
         cure: vec![Step::of(Action::FixCertificates)],
     }
 }

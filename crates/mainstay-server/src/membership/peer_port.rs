@@ -80,6 +80,7 @@ impl Exposure {
             return;
         }
         if let Some((what, advice)) = self.admits().problem() {
+            let advice = advice.encode();
             log!(Warn, &format!("{what}, and cannot tell users from members"), "risk" => PeerPort::RISK, "advice" => advice);
         }
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use advice::{advice, mainstay};
 use doctor::{
     Action, Finding, Kind, Step, Weight,
     trust::{PortTrust, Ports, differences},
@@ -75,8 +76,9 @@ fn unenforced(member: types::MemberId) -> Finding {
         at: Vec::new(),
         cure: vec![Step::at(Action::FixCertificates, member.to_string())],
         why: "a revoked certificate works there unless its own file lists it".into(),
-        next:
-            "copy ca.crl to it after each revocation; `mainstay cert sync` tries whether it refuses them all"
-                .into(),
+        next: advice!(
+            "copy ca.crl to it after each revocation; `{}` tries whether it refuses them all",
+            mainstay!("cert sync")
+        ),
     }
 }

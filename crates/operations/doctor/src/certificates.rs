@@ -1,5 +1,6 @@
 //! When certificates end, and which authorities a member relies on.
 
+use advice::Advice;
 use serde::{Deserialize, Serialize};
 use tls::validity::Validity;
 
@@ -30,7 +31,7 @@ impl Holder {
     }
 
     /// The finding for a certificate that is due, without the affected member. `next` says how to renew it.
-    pub fn finding(self, validity: Validity, now: i64, next: String) -> Option<Finding> {
+    pub fn finding(self, validity: Validity, now: i64, next: Advice) -> Option<Finding> {
         let (kind, subject, why) = match self {
             Holder::Member => (
                 Kind::MemberCertificate,
@@ -98,7 +99,7 @@ mod tests {
     fn a_certificate_is_due_in_its_last_month_or_quarter() {
         let found = |holder: Holder, life: i64, left: i64| {
             let finding =
-                holder.finding(Validity { not_before: left - life, not_after: left }, 0, String::new());
+                holder.finding(Validity { not_before: left - life, not_after: left }, 0, Advice::default());
             finding.map_or_else(String::new, |finding| format!("{:?} {}", finding.weight, finding.what))
         };
         for (holder, life, left, expected) in [

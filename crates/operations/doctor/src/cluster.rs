@@ -5,6 +5,7 @@ mod tests;
 
 use std::time::Duration;
 
+use advice::Advice;
 use backup::{MemberAnswer, Summary, Verdict};
 use cmdline::text::shown;
 
@@ -95,7 +96,7 @@ pub fn backup_of(seen: &[Seen]) -> Option<Summary> {
     if summary.verdict == Verdict::Unconfirmed
         && earlier.any(|answer| answer.summary.verdict == Verdict::Late)
     {
-        let advice = "release 1.0 sees a change of users only in a full backup: finish the upgrade, or run `mainstay backup now --to LOCATION`. If no user has changed, ";
+        let advice = "release 1.0 sees a change of users only in a full backup: finish the upgrade, or take a full backup. If no user has changed, ";
         summary.next.insert_str(0, advice);
     }
     Some(summary)
@@ -112,7 +113,7 @@ pub fn of_backup(backup: &Summary) -> Option<Finding> {
     };
     let what = [&backup.headline].into_iter().chain(&backup.details).map(|text| shown(text.as_bytes()));
     let what = what.collect::<Vec<_>>().join("; ");
-    let next = shown(backup.next.as_bytes());
+    let next = Advice::decode(&shown(backup.next.as_bytes()));
     Some(Finding {
         kind: Kind::Backup,
         weight,

@@ -1,10 +1,42 @@
 //! Findings about members that hold different data. A member is replaced only if a majority has all that it has.
 
+use advice::{Advice, advice, mainstay};
+
 use crate::{Action, AlarmKind, Finding, Kind, Quorum, Seen, Step, Weight, alarms, label_of, states};
 
-const REPLACE: &str = "stop it, move its data directory away, and start it with `--replace-lost-member`. If two members were made anew, the majority may be the wrong side: compare the keys first";
-const KEEP: &str = "replace no member yet: each may have data that no other has. Copy every data directory, and compare the keys \
-    with your backup; then `mainstay recover plan DIRECTORY` continues with the right one, or `mainstay restore --from BACKUP --data-dir DIRECTORY` with the backup";
+/// The advice if no side is known to be right.
+fn keep() -> Advice {
+    advice!(
+        "replace no member yet: each may have data that no other has. Copy every data directory, and compare the keys \
+    with your backup; then `{}` continues with the right one, or `{}` with the backup",
+        mainstay!("recover plan DIRECTORY"),
+        mainstay!("restore --from BACKUP --data-dir DIRECTORY")
+    )
+}
+
+/// How to give these members new data. etcd lacks `--replace-lost-member`, and has no cure without a person.
+fn replace(suspects: &[u64], seen: &[Seen]) -> (Advice, Vec<Step>) {
+    const CAUTION: &str =
+        "If two members were made anew, the majority may be the wrong side: compare the keys first";
+    let suspects: Vec<&Seen> = seen.iter().filter(|one| suspects.contains(&one.id)).collect();
+    if suspects.iter().all(|one| one.runs_mainstay()) {
+        let step = |one: &&Seen| Step::at(Action::Replace, one.label()).with("--replace-lost-member");
+        let next = advice!(
+            "stop it, move its data directory away, and start it with `--replace-lost-member`. {CAUTION}"
+        );
+        return (next, suspects.iter().map(step).collect());
+    }
+    let name = match suspects[..] {
+        [one] => one.argument(seen),
+        _ => "NAME".to_owned(),
+    };
+    let next = advice!(
+        "stop it, move its data directory away, run `{}` and `{}`, and start it with the variables that this prints. {CAUTION}",
+        mainstay!("member remove {name}"),
+        mainstay!("etcdctl member add {name} --peer-urls PEER_URL")
+    );
+    (next, Vec::new())
+}
 
 /// A member's answer to `HashKV`.
 #[derive(Clone, Copy, Debug)]
@@ -34,15 +66,14 @@ fn finding(what: String, suspects: &[u64], is_witness: impl Fn(u64) -> bool, see
         && witnesses().count() >= Quorum::of(seen).needed
         && !suspects.iter().any(has_more);
     let at: Vec<String> = suspects.iter().map(|id| label_of(*id, seen)).collect();
-    let replace = |member: &String| Step::at(Action::Replace, member.clone()).with("--replace-lost-member");
-    let (next, cure) = if is_safe { (REPLACE, at.iter().map(replace).collect()) } else { (KEEP, Vec::new()) };
+    let (next, cure) = if is_safe { replace(suspects, seen) } else { (keep(), Vec::new()) };
     Finding {
         kind: Kind::Corrupt,
         weight: Weight::Fail,
         what,
         at,
         why: "the result of a read depends on which member answers".into(),
-        next: next.into(),
+        next,
         cure,
     }
 }
@@ -56,7 +87,7 @@ pub(crate) fn of_corruption_alarms(seen: &[Seen]) -> Option<Finding> {
         what: "alarm CORRUPT".into(),
         at: Vec::new(),
         why: "members were found to have different data; requests are refused while the alarm lasts".into(),
-        next: "the alarm may name a good member: replace none until `mainstay doctor`, as root and with all members up, has compared them".into(),
+        next: advice!("the alarm may name a good member: replace none until `{}`, as root and with all members up, has compared them", mainstay!("doctor")),
         cure: Vec::new(),
     })
 }
@@ -74,11 +105,11 @@ fn of_stale_alarm(hashes: &[DataHash], seen: &[Seen]) -> Option<Finding> {
     let is_proven = is_equal && hashes.len() >= Quorum::of(seen).voters.max(2) && !revisions_differ(seen);
     let alarm = of_corruption_alarms(seen)?;
     let what = "alarm CORRUPT, although all voting members have the same data now".into();
-    let next = "run `mainstay etcdctl alarm disarm`".into();
+    let next = advice!("run `{}`", mainstay!("etcdctl alarm disarm"));
     Some(if is_proven {
         Finding { what, next, cure: vec![Step::run(["etcdctl", "alarm", "disarm"])], ..alarm }
     } else {
-        Finding { next: KEEP.into(), ..alarm }
+        Finding { next: keep(), ..alarm }
     })
 }
 

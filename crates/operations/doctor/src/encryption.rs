@@ -1,5 +1,6 @@
 //! Findings about encryption at rest. An unencrypted cluster gets no findings.
 
+use advice::{Advice, advice, mainstay};
 use keysource::{Problem, Report};
 
 use crate::{Action, Finding, Kind, Step, Weight};
@@ -10,7 +11,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
         return;
     }
     for (name, report) in reports {
-        let mut add = |kind, weight, what: &str, why: &str, next: &str| {
+        let mut add = |kind, weight, what: &str, why: &str, next: Advice| {
             let at = vec![name.clone()];
             let action = match report.key.as_ref().and_then(|key| key.problem) {
                 _ if kind != Kind::EncryptionKey => Some(Action::FixSettings),
@@ -23,7 +24,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 what: what.to_owned(),
                 at,
                 why: why.into(),
-                next: next.to_owned(),
+                next,
                 cure: action.into_iter().map(|action| Step::at(action, name.clone())).collect(),
             });
         };
@@ -33,7 +34,10 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 Weight::Warn,
                 "the store is encrypted, but its backup is not",
                 "the backup has every key and value in plaintext",
-                "set `--backup-encrypt-to` to the public key of the other members, or to the output of `mainstay backup new-key FILE`, and restart the member; then remove the backups in plaintext",
+                advice!(
+                    "set `--backup-encrypt-to` to the public key of the other members, or to the output of `{}`, and restart the member; then remove the backups in plaintext",
+                    mainstay!("backup new-key FILE")
+                ),
             );
         }
         let Some(key) = &report.key else {
@@ -42,7 +46,10 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 Weight::Warn,
                 "some members are not encrypted",
                 "their disks have every key and value in plaintext",
-                "one member at a time: stop it, run `mainstay encryption enable DIRECTORY --encryption-key-file FILE`, and start it with that flag",
+                advice!(
+                    "one member at a time: stop it, run `{}`, and start it with that flag",
+                    mainstay!("encryption enable DIRECTORY --encryption-key-file FILE")
+                ),
             );
             continue;
         };
@@ -61,18 +68,18 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
 }
 
 /// The problem, and its remedy.
-pub fn explain(problem: Problem) -> (&'static str, &'static str) {
+pub fn explain(problem: Problem) -> (&'static str, Advice) {
     match problem {
         Problem::Unavailable => (
             "the source of the encryption key does not answer",
-            "put the key back, or make its source work; the member's log has the error. Do not restart it before",
+            "put the key back, or make its source work; the member's log has the error. Do not restart it before".into(),
         ),
         Problem::WrongKey => (
             "the source of the encryption key no longer has the key in use",
-            "do not restart the member: put the key back, or adopt the source's key with `mainstay encryption rotate`",
+            advice!("do not restart the member: put the key back, or adopt the source's key with `{}`", mainstay!("encryption rotate")),
         ),
         Problem::RotationFailed => {
-            ("a rotation of the encryption keys has failed", "the member's log has the reason")
+            ("a rotation of the encryption keys has failed", "the member's log has the reason".into())
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The findings of the doctor.
 
-use serde::{Deserialize, Serialize};
+use advice::{Advice, Cluster, Command};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use crate::{Action, Kind, Step, Urgency};
@@ -39,13 +40,39 @@ pub struct Finding {
     /// Its consequence.
     pub why: String,
     /// The remedy, for people.
-    pub next: String,
+    #[serde(serialize_with = "encode", deserialize_with = "decode")]
+    pub next: Advice,
     /// The same for programs. Empty if a person has to decide, or if a member before 1.1 has made the finding.
     #[serde(default)]
     pub cure: Vec<Step>,
 }
 
+fn encode<S: Serializer>(advice: &Advice, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(&advice.encode())
+}
+
+/// The text comes from a server, and may contain control characters.
+fn decode<'de, D: Deserializer<'de>>(from: D) -> Result<Advice, D::Error> {
+    Ok(Advice::decode(&usertext::escape::controls(String::deserialize(from)?.replace('\n', " "))))
+}
+
 impl Finding {
+    /// Renders the advice for `cluster`. JSON for users needs that; JSON for members does not.
+    #[must_use]
+    pub fn advising_for(self, cluster: &Cluster) -> Finding {
+        Finding { next: self.next.render(cluster).into(), ..self }
+    }
+
+    /// Leads the commands of the cure to `cluster`.
+    #[must_use]
+    pub fn curing(mut self, cluster: &Cluster) -> Finding {
+        for step in self.cure.iter_mut().filter(|step| step.action == Action::Run && !step.args.is_empty()) {
+            let launcher = Command::new(step.args[1..].join(" ")).launcher(cluster);
+            step.args.splice(..1, launcher);
+        }
+        self
+    }
+
     /// The problem and the affected members.
     pub fn title(&self) -> String {
         if self.at.is_empty() { self.what.clone() } else { format!("{} ({})", self.what, self.at.join(", ")) }
@@ -93,6 +120,11 @@ impl Finding {
             next: next.into(),
             cure: Vec::new(),
         }
+    }
+
+    /// Whether it says only that something important is not known.
+    pub fn is_doubt(&self) -> bool {
+        self.kind == Kind::Unchecked && self.weight > Weight::Note
     }
 
     /// Whether a cluster with this finding must not be called healthy.

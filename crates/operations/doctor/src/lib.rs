@@ -37,7 +37,7 @@ pub use quorum::Quorum;
 pub use quotas::{of_holders, of_quotas, of_quotas_in_public, of_unenforced_quotas};
 pub use releases::{ETCD, FIRST_RELEASE, release_of};
 pub use report::{Alarm, AlarmKind, Depth, Event, Id, Placement, PlacementReport, Report, SharedSettings};
-pub use seen::{Absence, Cause, Seen, alarms, label_of, states};
+pub use seen::{Absence, Cause, Seen, alarms, label_of, samples, states};
 pub use space::{has_room, is_filling};
 pub use start::{Awaited, of_forced_start};
 pub use vitals::{ELECTION_PERIOD, Latencies, Vitals};

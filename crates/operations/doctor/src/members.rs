@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use advice::{Advice, advice, mainstay};
+
 use crate::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
 
 /// A member that is this many entries behind serves old data and cannot become the leader soon.
@@ -36,7 +38,7 @@ fn of_leadership(seen: &[Seen], quorum: Quorum) -> Vec<Finding> {
             what: quorum.problem(),
             at: Vec::new(),
             why: "nothing can be written, and only stale reads are answered".into(),
-            next: quorum.remedy().into(),
+            next: quorum.remedy(),
             cure: seen.iter().filter(|one| !one.learner).filter_map(step).collect(),
         }];
     }
@@ -54,11 +56,11 @@ fn without_leader(one: &Seen, quorum: Quorum) -> Finding {
     let (what, next) = match quorum.leader {
         Some(_) => (
             "the member has no leader, although the others have one",
-            "check the connections between its peer URLs and the others', and its certificate; the logs of both sides name a refusal. Do not restart the others",
+            "check the connections between its peer URLs and the others', and its certificate; the logs of both sides name a refusal. Do not restart the others".into(),
         ),
         None => (
             "the member has no leader, and reaches too few of the others",
-            "`mainstay doctor` with the endpoints of all members shows whether they are down, or this member is cut off from them",
+            advice!("`{}` with the endpoints of all members shows whether they are down, or this member is cut off from them", mainstay!("doctor")),
         ),
     };
     Finding {
@@ -67,7 +69,7 @@ fn without_leader(one: &Seen, quorum: Quorum) -> Finding {
         what: what.into(),
         at: vec![one.label()],
         why: "it takes no writes, and does not count towards the quorum".into(),
-        next: next.into(),
+        next,
         cure: quorum.leader.iter().map(|_| Step::at(Action::FixNetwork, one.label())).collect(),
     }
 }
@@ -82,8 +84,9 @@ fn of_absence(one: &Seen, all: &[Seen], quorum: Quorum) -> Option<Finding> {
             what: "the member is a trial, which answers no client".into(),
             at: vec![one.label()],
             why: "it has no vote, but takes the seat for a learner".into(),
-            next: format!(
-                "read its report on its machine. If it no longer runs: mainstay member remove {argument}"
+            next: advice!(
+                "read its report on its machine. If it no longer runs: `{}`",
+                mainstay!("member remove {argument}")
             ),
             cure: Vec::new(),
         });
@@ -113,13 +116,13 @@ fn of_absence(one: &Seen, all: &[Seen], quorum: Quorum) -> Option<Finding> {
             } else {
                 (Weight::Fail, "it counts as a member that is down")
             };
-            let start = "start it with the command that `mainstay member add` printed";
+            let start = "start it with the command that `member add` printed";
             // Members can only be removed and replaced by a quorum.
             let (next, step) = if quorum.is_lost() {
-                (start.to_owned(), restart)
+                (start.into(), restart)
             } else {
                 (
-                    format!("{start}, or run: mainstay member remove {argument}"),
+                    advice!("{start}, or run `{}`", mainstay!("member remove {argument}")),
                     Step::run(["member", "remove", &argument, "--yes"]),
                 )
             };
@@ -132,16 +135,18 @@ fn of_absence(one: &Seen, all: &[Seen], quorum: Quorum) -> Option<Finding> {
                 0 => "one more failure stops the cluster",
                 _ => "the cluster tolerates fewer failures while it is down",
             };
-            let mut next = "check its machine and its network, read its log, and start it again".to_owned();
+            let mut next =
+                Advice::from("check its machine and its network, read its log, and start it again");
             if !quorum.is_lost() {
-                next += if states(all).any(|(_, report)| report.release == crate::ETCD) {
+                next.push(if states(all).any(|(one, _)| !one.runs_mainstay()) {
                     ". If its data directory is lost, treat its machine as lost"
                 } else {
                     ". If its data directory is lost, start it with `--replace-lost-member`"
-                };
-                next += &format!(
-                    ". If its machine is lost, run `mainstay member remove {argument}` and join a new member"
-                );
+                });
+                next.push(advice!(
+                    ". If its machine is lost, run `{}` and join a new member",
+                    mainstay!("member remove {argument}")
+                ));
             }
             down(format!("does not answer: {absence}"), why, next, restart)
         }
@@ -169,7 +174,7 @@ fn of_lag(one: &Seen, all: &[Seen]) -> Option<Finding> {
         what: format!("{} is {behind} entries behind", one.title()),
         at: Vec::new(),
         why: "its serializable reads return old data, and it cannot become the leader".into(),
-        next: "check its disk (`mainstay bench disk` in its data directory) and its network".into(),
+        next: advice!("check its disk (`{}` in its data directory) and its network", mainstay!("bench disk")),
         cure: [Action::FixDisk, Action::FixNetwork].map(|action| Step::at(action, one.label())).into(),
     })
 }
@@ -179,12 +184,15 @@ fn of_voters(voters: usize) -> Option<Finding> {
         1 => (
             "there is one voting member".to_owned(),
             "when it fails, the cluster stops, and its disk is the only copy",
-            "`mainstay server --join ADDRESS --data-dir DIRECTORY` on other machines, until there are three; give them this member's flags for TLS, encryption, backups and limits too",
+            advice!(
+                "`{}` on other machines, until there are three; give them this member's flags for TLS, encryption, backups and limits too",
+                mainstay!("server --join ADDRESS --data-dir DIRECTORY")
+            ),
         ),
         even if even % 2 == 0 => (
             format!("there are {even} voting members, an even number"),
             "the cluster tolerates no more failures than it would with one member fewer",
-            "add or remove a member",
+            "add or remove a member".into(),
         ),
         _ => return None,
     };
@@ -194,7 +202,7 @@ fn of_voters(voters: usize) -> Option<Finding> {
         what,
         at: Vec::new(),
         why: why.into(),
-        next: next.into(),
+        next,
         cure: Vec::new(),
     })
 }

@@ -1,5 +1,6 @@
 //! Whether users can pose as members.
 
+use advice::{Advice, advice, mainstay};
 use serde::{Deserialize, Serialize};
 
 use crate::{Finding, Kind, Weight};
@@ -22,16 +23,16 @@ impl PeerPort {
         "a caller that poses as a member there is not bound by users and roles, and can change all data";
 
     /// The problem and its remedy; `None` if only members are admitted.
-    pub fn problem(self) -> Option<(&'static str, &'static str)> {
+    pub fn problem(self) -> Option<(&'static str, Advice)> {
         match self {
             PeerPort::Members => None,
             PeerPort::ClientCertificates => Some((
                 "the peer port accepts certificates from the authority of clients",
-                "set `--certs-dir`, or list the members in `--peer-cert-allowed-cn`, or give members an authority of their own in `--peer-trusted-ca-file`",
+                "set `--certs-dir`, or list the members in `--peer-cert-allowed-cn`, or give members an authority of their own in `--peer-trusted-ca-file`".into(),
             )),
             PeerPort::Anyone => Some((
                 "the peer port accepts callers without a certificate",
-                "use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members. Give all members these files first; then, one member at a time, run `mainstay member update MEMBER URL`, and restart it there",
+                advice!("use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members. Give all members these files first; then, one member at a time, run `{}`, and restart it there", mainstay!("member update MEMBER URL")),
             )),
         }
     }
@@ -47,7 +48,7 @@ impl PeerPort {
             cure: Vec::new(),
             at: vec![member],
             why: PeerPort::RISK.into(),
-            next: next.into(),
+            next,
         })
     }
 }

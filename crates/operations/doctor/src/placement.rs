@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use advice::{advice, mainstay};
 use cmdline::text::shown;
 
 use crate::{Finding, Id, Kind, Placement, PlacementReport, Quorum, Seen, Step, Weight};
@@ -84,10 +85,14 @@ impl<'a> Layout<'a> {
             ),
             at: zone.members.iter().map(|one| one.label()).collect(),
             why: "if that zone is lost, the others have no quorum, and the cluster stops".into(),
-            next: format!(
-                "spread the members over three zones: run `mainstay server --join ADDRESS --zone ZONE --data-dir DIRECTORY` \
-                 in another zone, then `mainstay member remove {}`",
-                zone.members.last().map(|one| one.argument(self.seen)).unwrap_or_default()
+            next: advice!(
+                "spread the members over three zones: run `{}` \
+                 in another zone, then `{}`",
+                mainstay!("server --join ADDRESS --zone ZONE --data-dir DIRECTORY"),
+                mainstay!(
+                    "member remove {}",
+                    zone.members.last().map(|one| one.argument(self.seen)).unwrap_or_default()
+                )
             ),
             cure: Vec::new(),
         };
@@ -121,12 +126,12 @@ impl<'a> Layout<'a> {
         let nearest = nearest.filter(|(nearest, _)| *nearest <= limit);
         let lead = |one: &Seen| Step::run(["member", "lead", &one.argument(self.seen)]);
         let next = match nearest {
-            Some((nearest, one)) => format!(
-                "`mainstay member lead {}` moves the leadership to a member that is {nearest:.1} ms from its quorum; it \
+            Some((nearest, one)) => advice!(
+                "`{}` moves the leadership to a member that is {nearest:.1} ms from its quorum; it \
                  stays there unless another member has a higher `--leader-priority`. {accept}",
-                one.argument(self.seen)
+                mainstay!("member lead {}", one.argument(self.seen))
             ),
-            None => format!("place a majority of the members closer together. {accept}"),
+            None => advice!("place a majority of the members closer together. {accept}"),
         };
         Some(Finding {
             kind: Kind::LeaderFar,
@@ -206,7 +211,7 @@ mod tests {
     fn a_far_leader_is_a_finding_until_it_is_acknowledged() {
         let mut seen = cluster(&[("", 60.0), ("", 2.0), ("", 1.0)]);
         assert_eq!(titles(&seen), ["the leader is 60 ms from its quorum (m1)"]);
-        let next = Layout { seen: &seen }.findings().remove(0).next;
+        let next = Layout { seen: &seen }.findings().remove(0).next.encode();
         assert!(next.starts_with("`mainstay member lead m3`") && next.ends_with("=75ms`"), "{next}");
         report(&mut seen[0]).placement.as_mut().unwrap().warning_round_trip_ms = 75.0;
         assert_eq!(titles(&seen), [""; 0]);

@@ -1,5 +1,7 @@
 //! Whether a cluster has its quorum, and how many members it can lose.
 
+use advice::{Advice, advice, mainstay};
+
 use crate::{Cause, Depth, Seen, states};
 
 /// The voting members, counted by their states.
@@ -86,11 +88,14 @@ impl Quorum {
     }
 
     /// The remedy for this problem.
-    pub fn remedy(&self) -> &'static str {
+    pub fn remedy(&self) -> Advice {
         if self.lacks_members() {
-            "start the members that are down. If most of them are lost for good, `mainstay recover plan` shows how to continue with the rest"
+            advice!(
+                "start the members that are down. If most of them are lost for good, `{}` shows how to continue with the rest",
+                mainstay!("recover plan")
+            )
         } else {
-            "wait for the election; if none succeeds, check the members' disks, and the connections between their peer URLs"
+            "wait for the election; if none succeeds, check the members' disks, and the connections between their peer URLs".into()
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use advice::{advice, mainstay};
 use quota::{Gauge, Holders, Report, Resource, Scope, Target};
 
 use crate::{Finding, Kind, Weight};
@@ -31,7 +32,7 @@ pub fn of_quotas(reports: &[Report]) -> Vec<Finding> {
             what: format!("{} more limits are used to 80 % or more", fullest.len() - LISTED_MAX),
             at: Vec::new(),
             why: "requests are refused at a limit".into(),
-            next: "run `mainstay quota list`".into(),
+            next: advice!("run `{}`", mainstay!("quota list")),
             cure: Vec::new(),
         });
     }
@@ -41,7 +42,7 @@ pub fn of_quotas(reports: &[Report]) -> Vec<Finding> {
         what: format!("the limit in the key {} is not enforced: {}", ignored.key, ignored.reason),
         at: Vec::new(),
         why: "what it should limit can fill the database".into(),
-        next: format!("run `mainstay del {}`, and set the limit again", ignored.key.argument()),
+        next: advice!("run `{}`, and set the limit again", mainstay!("del {}", ignored.key.argument())),
         cure: Vec::new(),
     }));
     found
@@ -64,15 +65,16 @@ fn of_gauge(target: &Target, gauge: &Gauge) -> Finding {
             let prefix = gauge.child.as_ref().unwrap_or(&target.name).argument();
             (
                 "at its limit it gets no new keys",
-                format!("see what it holds with `mainstay du {prefix}`, or run `{raise}`"),
+                advice!("see what it holds with `{}`, or run `{}`", mainstay!("du {prefix}"), raise),
             )
         }
-        Resource::WriteRate => {
-            ("faster writes are refused", format!("find the writer with `mainstay top`, or run `{raise}`"))
-        }
+        Resource::WriteRate => (
+            "faster writes are refused",
+            advice!("find the writer with `{}`, or run `{}`", mainstay!("top"), raise),
+        ),
         Resource::Leases | Resource::Watches => (
             "at the limit it gets no more of them",
-            format!("check whether its program leaks them, or run `{raise}`"),
+            advice!("check whether its program leaks them, or run `{}`", raise),
         ),
     };
     let what = format!(
@@ -112,7 +114,7 @@ pub fn of_quotas_in_public(report: &Report) -> Vec<Finding> {
         what: format!("a prefix or a user is at {percent} % of its limit"),
         at: Vec::new(),
         why: "requests are refused at a limit".into(),
-        next: "run `mainstay quota list` as root, which names it".into(),
+        next: advice!("run `{}` as root, which names it", mainstay!("quota list")),
         cure: Vec::new(),
     });
     near.into_iter().chain((!report.ignored.is_empty()).then(of_unreadable_quotas)).collect()
@@ -125,7 +127,7 @@ fn of_unreadable_quotas() -> Finding {
         what: "a limit cannot be read, and is not enforced".into(),
         at: Vec::new(),
         why: "what it should limit can fill the database".into(),
-        next: "run `mainstay doctor` as root, which names its key".into(),
+        next: advice!("run `{}` as root, which names its key", mainstay!("doctor")),
         cure: Vec::new(),
     }
 }
@@ -140,9 +142,9 @@ pub fn of_holders(holders: &Holders) -> Option<Finding> {
         what: format!("the most space is held by {holders}"),
         at: Vec::new(),
         why: "without a limit, one writer can stop the writes of all".into(),
-        next: format!(
-            "look closer with `mainstay du {}`, and limit it with `{}`",
-            largest.argument(),
+        next: advice!(
+            "look closer with `{}`, and limit it with `{}`",
+            mainstay!("du {}", largest.argument()),
             prefix.raise_command(Resource::Bytes)
         ),
         cure: Vec::new(),
@@ -176,7 +178,7 @@ mod tests {
         assert_eq!(found.len(), 1, "{found:?}");
         assert_eq!(found[0].what, r#""/t/a b/" uses 90 keys of its limit of 100 keys"#);
         assert!(
-            found[0].next.contains("du '/t/a b/'`, or run `mainstay quota set --keys N --each /t/`"),
+            found[0].next.encode().contains("du '/t/a b/'`, or run `mainstay quota set --keys N --each /t/`"),
             "{found:?}"
         );
     }

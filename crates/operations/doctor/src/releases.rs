@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use advice::{advice, mainstay};
+
 use crate::{Finding, Kind, Metrics, Weight};
 
 /// The name of all builds before 1.0. They do not report a release.
@@ -52,9 +54,10 @@ pub(crate) fn of_releases(members: &[Started<'_>]) -> Option<Finding> {
         what: format!("members have run different releases for more than a day: {}", groups.join(" but ")),
         at: Vec::new(),
         why: "what the later release adds or corrects depends on which member gets a call".into(),
-        next:
-            "finish the upgrade, or go back, one member at a time; `mainstay member list` shows the releases"
-                .into(),
+        next: advice!(
+            "finish the upgrade, or go back, one member at a time; `{}` shows the releases",
+            mainstay!("member list")
+        ),
         cure: Vec::new(),
     })
 }

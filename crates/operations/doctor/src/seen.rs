@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use cmdline::text::shown;
 
-use crate::{Alarm, Depth, Report};
+use crate::{Alarm, Depth, ETCD, Report};
 
 /// Why there is no report of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl fmt::Display for Absence {
 
 /// A member with its answer. Members leave `name` and `endpoint` empty, because everybody may read what they find.
 #[derive(Clone, Debug)]
-#[expect(missing_docs, reason = "the fields of the member list, with its first client URL")]
+#[expect(missing_docs, reason = "the fields of the member list, with the address at which it was asked")]
 pub struct Seen {
     pub id: u64,
     pub name: String,
@@ -91,6 +91,11 @@ impl Seen {
         self.status.as_ref().err().map(|absence| absence.cause)
     }
 
+    /// Whether it is known to have Mainstay's own flags. Advice for any other member must work for etcd.
+    pub fn runs_mainstay(&self) -> bool {
+        self.report().is_some_and(|report| report.depth > Depth::Status && report.release != ETCD)
+    }
+
     /// Whether nothing is known about it, neither good nor bad.
     pub fn is_unknown(&self) -> bool {
         matches!(self.cause(), Some(Cause::Denied | Cause::Unreachable))
@@ -114,14 +119,14 @@ pub fn alarms(seen: &[Seen]) -> BTreeSet<Alarm> {
     newest.iter().flat_map(|report| &report.alarms).copied().collect()
 }
 
-#[cfg(test)]
-pub(crate) mod samples {
-    use super::*;
-    use crate::Id;
+/// Clusters for tests, also those of other crates.
+#[doc(hidden)]
+pub mod samples {
+    use crate::{Cause, Depth, Id, Report, Seen};
 
     /// Members m1, m2 and so on, of which m1 leads. A letter for each: **u**p, **d**own, **c**ut off, **o**ld leader,
     /// **s**talled, **h**eld, **e**tcd as members see it, **w**aiting, **n**ever started, or `?`. Capitals are learners.
-    pub(crate) fn members(states: &str) -> Vec<Seen> {
+    pub fn members(states: &str) -> Vec<Seen> {
         let member = |(id, state): (u64, char)| {
             let up = Report { id: Id(id), leader: Id(1), term: 2, ..Report::default() };
             let status = match state.to_ascii_lowercase() {
@@ -147,6 +152,7 @@ pub(crate) mod samples {
         (1..).zip(states.chars()).map(member).collect()
     }
 
+    #[cfg(test)]
     pub(crate) fn report(member: &mut Seen) -> &mut Report {
         member.status.as_mut().unwrap()
     }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use advice::advice;
+
 use crate::{Action, Depth, Finding, Kind, Report, Seen, Step, Weight, states};
 
 /// A flag beside its variable stops the start, and one beside a file has no effect.
@@ -30,7 +32,7 @@ fn of_limit(seen: &[Seen], flag: &str, why: &str, value: fn(&Report) -> Option<u
         weight: Weight::Warn,
         what: format!("{flag} is {highest} on {} but {} on others", models.join(" and "), lower.join(" or ")),
         why: why.into(),
-        next: format!("restart one of these members after the other with `{setting}`{ELSEWHERE}"),
+        next: advice!("restart one of these members after the other with `{setting}`{ELSEWHERE}"),
         cure: at.iter().map(|member| Step::at(Action::Restart, member.clone()).with(&setting)).collect(),
         at,
     })
@@ -56,7 +58,7 @@ fn of_digest(
         weight,
         what: format!("{flag} differs from that of {}", common.1.join(" and ")),
         why: why.into(),
-        next: format!("give all members the same `{flag}`, and restart those that you change"),
+        next: advice!("give all members the same `{flag}`, and restart those that you change"),
         cure: at.iter().filter(|_| is_clear).map(copy).collect(),
         at,
     })

@@ -1,15 +1,12 @@
 //! Findings about the space in the members' databases.
 
+use advice::{Advice, advice, mainstay};
 use cmdline::text::size;
 
 use crate::{
     Action, AlarmKind, Finding, Kind, Report, Seen, Step, Weight, alarms, label_of, settings::ELSEWHERE,
     states,
 };
-
-const COMPACT: &str = "run `mainstay compact`; it removes old revisions, frees their space and clears the alarm. Without a backup, \
-    no earlier mistake can be undone then. If the keys \
-    themselves fill the database, delete some first, or raise `--quota-backend-bytes`";
 
 /// Whether the database has reached 80 % of its quota.
 fn is_nearly_full(report: &Report) -> bool {
@@ -38,16 +35,17 @@ fn is_mostly_live(seen: &[Seen]) -> bool {
 }
 
 /// The advice and the cure if a compaction would only cost the history.
-fn without_compaction(seen: &[Seen], has_alarm: bool) -> (String, Vec<Step>) {
+fn without_compaction(seen: &[Seen], has_alarm: bool) -> (Advice, Vec<Step>) {
     let largest = states(seen).map(|(_, report)| report.quota_bytes.max(report.db_bytes)).max().unwrap_or(0);
     let flag = format!("--quota-backend-bytes={}", largest.saturating_mul(2));
-    let mut next = format!(
-        "the keys themselves fill it, not their history: delete keys, then run `mainstay compact`. Or restart one member after the other with `{flag}`{ELSEWHERE}"
+    let mut next = advice!(
+        "the keys themselves fill it, not their history: delete keys, then run `{}`. Or restart one member after the other with `{flag}`{ELSEWHERE}",
+        mainstay!("compact")
     );
     let mut cure: Vec<Step> =
         seen.iter().map(|one| Step::at(Action::Restart, one.label()).with(&flag)).collect();
     if has_alarm {
-        next += ", then run `mainstay etcdctl alarm disarm`";
+        next.push(advice!(", then run `{}`", mainstay!("etcdctl alarm disarm")));
         cure.push(Step::run(["etcdctl", "alarm", "disarm"]));
     }
     (next, cure)
@@ -59,9 +57,17 @@ pub(crate) fn of_space(seen: &[Seen]) -> Vec<Finding> {
     let (next, cure) = if is_mostly_live(seen) {
         without_compaction(seen, !full.is_empty())
     } else if full.is_empty() {
-        ("run `mainstay compact`, or raise `--quota-backend-bytes`".to_owned(), compact())
+        (advice!("run `{}`, or raise `--quota-backend-bytes`", mainstay!("compact")), compact())
     } else {
-        (COMPACT.to_owned(), compact())
+        (
+            advice!(
+                "run `{}`; it removes old revisions, frees their space and clears the alarm. Without a backup, \
+    no earlier mistake can be undone then. If the keys \
+    themselves fill the database, delete some first, or raise `--quota-backend-bytes`",
+                mainstay!("compact")
+            ),
+            compact(),
+        )
     };
     let mut found = Vec::new();
     found.extend(full.iter().map(|alarm| Finding {
@@ -97,7 +103,7 @@ pub(crate) fn of_space(seen: &[Seen]) -> Vec<Finding> {
                 what: format!("the database has {} of free space", size(unused)),
                 at: vec![one.label()],
                 why: "new keys use this space; only defragmentation returns it to the disk".into(),
-                next: "run `mainstay compact` if the disk needs the space".into(),
+                next: advice!("run `{}` if the disk needs the space", mainstay!("compact")),
                 cure: compact(),
             });
         }

@@ -1,5 +1,7 @@
 //! Findings about a member's start.
 
+use advice::{advice, mainstay};
+
 use crate::{Action, Finding, Kind, Step, Weight};
 
 /// What a member waits for before it serves clients.
@@ -17,11 +19,11 @@ impl Awaited {
         let (what, next) = match self {
             Awaited::Key => (
                 "the member waits for its encryption key",
-                "make the source of the key work; the member's log has its error. The member then continues by itself",
+                "make the source of the key work; the member's log has its error. The member then continues by itself".into(),
             ),
             Awaited::Quorum => (
                 "the member has had no quorum since its start",
-                "start the members that are down. If they run, check the connections between the peer URLs; the logs of both sides name a refusal. Only if most are lost for good, `mainstay recover plan` shows how to continue with the rest",
+                advice!("start the members that are down. If they run, check the connections between the peer URLs; the logs of both sides name a refusal. Only if most are lost for good, `{}` shows how to continue with the rest", mainstay!("recover plan")),
             ),
         };
         Finding {
@@ -30,7 +32,7 @@ impl Awaited {
             what: what.into(),
             at: Vec::new(),
             why: "it answers no client until then, and a restart does not help".into(),
-            next: next.into(),
+            next,
             cure: (self == Awaited::Key).then(|| Step::of(Action::FixKey)).into_iter().collect(),
         }
     }

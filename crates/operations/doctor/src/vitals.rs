@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use advice::{advice, mainstay};
+
 use crate::{Action, Finding, Kind, Metrics, Step, Weight};
 
 /// With this many samples, a few slow ones at a start do not move the 99th percentile.
@@ -61,15 +63,17 @@ impl Latencies {
         let is_proven = self.at_least(0.0) >= SAMPLES_ENOUGH
             || (self.at_least(fail) >= SLOW_MIN && waited >= WAIT_ENOUGH * fail);
         let p99 = self.p99();
-        let next =
-            "use a local SSD that nothing else uses; `mainstay bench disk` in the data directory measures it";
+        let next = advice!(
+            "use a local SSD that nothing else uses; `{}` in the data directory measures it",
+            mainstay!("bench disk")
+        );
         (is_proven && p99 > warn).then(|| Finding {
             kind: Kind::DiskSlow,
             weight: if p99 > fail { Weight::Fail } else { Weight::Warn },
             what: format!("the p99 latency of {what} is {:.0} ms or more", p99 * 1e3),
             at: Vec::new(),
             why: "writes wait for the disk, and a leader with a slow disk loses its leadership".into(),
-            next: next.into(),
+            next,
             cure: vec![Step::of(Action::FixDisk)],
         })
     }
@@ -153,7 +157,10 @@ impl Vitals {
             what: format!("{old} old revisions are kept"),
             at: Vec::new(),
             why: "they fill the database until they are compacted".into(),
-            next: "set `--auto-compaction-retention` on the members, or run `mainstay compact`".into(),
+            next: advice!(
+                "set `--auto-compaction-retention` on the members, or run `{}`",
+                mainstay!("compact")
+            ),
             cure: vec![Step::run(["compact", "--yes"])],
         }));
         let is_early =

@@ -9,6 +9,7 @@ pub(crate) mod readable;
 
 use std::io::{self, IsTerminal};
 
+use advice::Advice;
 use client::Client;
 use proto::etcdserverpb as pb;
 
@@ -87,7 +88,7 @@ impl Plan {
 #[must_use = "a command ends with `Goal::reached`"]
 pub(crate) struct Goal {
     /// What is left, and how to finish it.
-    left: Vec<(String, String)>,
+    left: Vec<(String, Advice)>,
 }
 
 impl Goal {
@@ -97,18 +98,13 @@ impl Goal {
     }
 
     /// Notes something that is not as planned, or that could not be verified. The command goes on with its other work.
-    pub(crate) fn left(&mut self, what: impl Into<String>, how_to_finish: impl Into<String>) {
+    pub(crate) fn left(&mut self, what: impl Into<String>, how_to_finish: impl Into<Advice>) {
         self.left.push((what.into(), how_to_finish.into()));
     }
 
     /// Notes the error at which the work has stopped, with its own remedy before `how_to_finish`.
-    pub(crate) fn stopped(&mut self, failed: Failed, how_to_finish: &str) {
-        let how = if failed.next.is_empty() {
-            how_to_finish.to_owned()
-        } else {
-            format!("{}; {how_to_finish}", failed.next)
-        };
-        self.left(failed.what, how);
+    pub(crate) fn stopped(&mut self, failed: Failed, how_to_finish: impl Into<Advice>) {
+        self.left(failed.what, Advice::join([failed.next, how_to_finish.into()], "; "));
     }
 
     /// # Errors
@@ -126,8 +122,8 @@ impl Goal {
             return Ok(());
         }
         // Further lines are indented like the first, after "Error: " and "Try:   ".
-        let lines = |texts: Vec<String>| texts.join("\n       ");
-        Err(Failed::new(format!("not done: {}", lines(whats))).next(lines(hows)))
+        const BREAK: &str = "\n       ";
+        Err(Failed::new(format!("not done: {}", whats.join(BREAK))).next(Advice::join(hows, BREAK)))
     }
 }
 

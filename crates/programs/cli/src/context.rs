@@ -1,9 +1,9 @@
 //! The flags, arguments and environment of a command.
 
-mod advice;
 mod choice;
 pub(crate) mod file;
 pub(crate) mod password;
+mod suggest;
 
 use std::{
     path::{Path, PathBuf},
@@ -12,11 +12,18 @@ use std::{
     time::Duration,
 };
 
+use advice::Cluster;
 use client::{Client, Endpoint, Settings, Tls, endpoint_entries, with_usual_port};
 use cmdline::{Call, Flags, typed, value_of, variable_name, words};
 use config::certs_dir::CertsDir;
+use proto::etcdserverpb as pb;
+use serde::de::DeserializeOwned;
+use survey::Survey;
 
-pub(crate) use self::{advice::with_ports, choice::CONNECTION};
+pub(crate) use self::{
+    choice::CONNECTION,
+    suggest::{cluster_of_entry, with_ports},
+};
 use self::{
     choice::{Choice, PASSWORDS},
     file::ContextFile,
@@ -46,6 +53,8 @@ pub(crate) struct Context {
     /// The variable that takes precedence over the current context.
     pub(crate) overriding: Option<&'static str>,
     choice: Choice,
+    /// What leads suggested commands to this cluster.
+    pub(crate) cluster: Cluster,
     /// The password from a file or the terminal, which is read once.
     password: Arc<OnceLock<Done<String>>>,
 }
@@ -98,6 +107,7 @@ impl Context {
                 .next(format!("one of {}", Format::NAMES.join(", ")))
         })?;
         let overriding = choice::overriding(variables);
+        let cluster = suggest::cluster_of(path, &flags, &choice, &from_variables, variables);
         Ok(Context {
             flags,
             args,
@@ -106,6 +116,7 @@ impl Context {
             contexts,
             overriding,
             choice,
+            cluster,
             password: Arc::default(),
         })
     }
@@ -271,6 +282,24 @@ impl Context {
             }
         });
         Ok(client)
+    }
+
+    /// One look at the cluster.
+    pub(crate) async fn survey(&self) -> Done<Survey> {
+        let http =
+            [flag::METRICS, flag::HTTP_ENDPOINTS].map(|flag| self.flags.optional(flag).unwrap_or_default());
+        Ok(Survey::take(&self.settings()?, &http.join(",")).await?)
+    }
+
+    /// See [`survey::pages::first`].
+    pub(crate) async fn page<T: DeserializeOwned>(
+        &self,
+        client: &Client,
+        path: &str,
+        keys: pb::RangeRequest,
+    ) -> Done<Option<T>> {
+        let http_endpoints = self.flags.optional(flag::HTTP_ENDPOINTS).unwrap_or_default();
+        Ok(survey::pages::first(client, http_endpoints, path, keys).await?)
     }
 
     pub(crate) fn timeout(&self) -> Duration {

@@ -1,6 +1,8 @@
 //! Errors of commands, with a remedy.
 
-use client::{Code, Error, Reason};
+use advice::{Advice, Cluster, advice, mainstay};
+use client::{Error, Reason};
+use survey::Survey;
 
 /// Exit code for general errors.
 pub(crate) const FAILED: u8 = 1;
@@ -23,16 +25,25 @@ pub(crate) struct Failed {
     /// The problem and its reason; empty if they were already printed.
     pub(crate) what: String,
     /// The remedy; empty if there is none.
-    pub(crate) next: String,
+    pub(crate) next: Advice,
     /// Whether no member has answered in time, perhaps because the cluster has lost its quorum.
     pub(crate) unanswered: bool,
     /// Why a member has refused the request.
     pub(crate) reason: Option<Reason>,
+    /// Whether `what` has the text of a member, which may suggest a command.
+    pub(crate) quotes_member: bool,
 }
 
 impl Failed {
     pub(crate) fn new(what: impl Into<String>) -> Failed {
-        Failed { code: FAILED, what: what.into(), next: String::new(), unanswered: false, reason: None }
+        Failed {
+            code: FAILED,
+            what: what.into(),
+            next: Advice::default(),
+            unanswered: false,
+            reason: None,
+            quotes_member: false,
+        }
     }
 
     pub(crate) fn misused(what: impl Into<String>) -> Failed {
@@ -45,7 +56,7 @@ impl Failed {
     }
 
     #[must_use]
-    pub(crate) fn next(self, next: impl Into<String>) -> Failed {
+    pub(crate) fn next(self, next: impl Into<Advice>) -> Failed {
         Failed { next: next.into(), ..self }
     }
 
@@ -55,82 +66,129 @@ impl Failed {
         Failed { what, ..self }
     }
 
-    /// The text for standard error.
-    pub(crate) fn text(&self) -> String {
+    /// The worst finding, for commands that have nothing to show without a member.
+    pub(crate) fn of_survey(survey: &Survey) -> Failed {
+        survey.found.first().map_or_else(
+            || Failed::new("no member answers"),
+            |worst| Failed::new(worst.title()).next(&worst.next),
+        )
+    }
+
+    /// The text for standard error, with commands for `cluster`.
+    pub(crate) fn render(&self, cluster: &Cluster) -> String {
+        let what =
+            if self.quotes_member { Advice::decode(&self.what).render(cluster) } else { self.what.clone() };
         // The text may come from a server.
-        usertext::escape::controls(match (self.what.as_str(), self.next.as_str()) {
+        usertext::escape::controls(match (what.as_str(), self.next.render(cluster).as_str()) {
             ("", _) => String::new(),
             (what, "") => format!("Error: {what}\n"),
             (what, next) => format!("Error: {what}\nTry:   {next}\n"),
         })
     }
+
+    #[cfg(test)]
+    pub(crate) fn text(&self) -> String {
+        self.render(&Cluster::default())
+    }
 }
 
 impl From<Error> for Failed {
     fn from(error: Error) -> Failed {
-        let text = match &error {
-            // Either the server's timeout or the request's deadline has expired.
-            Error::Refused(status) if status.code() == Code::DeadlineExceeded => {
-                "no answer in time".to_owned()
-            }
-            Error::Refused(status) => status.message().to_owned(),
-            Error::TimeUp(Some(cause)) => format!("no answer in time: {cause}"),
-            Error::TimeUp(None) => "no answer in time".to_owned(),
-            other => other.to_string(),
-        };
+        let text = survey::describe(&error);
         let next = error.reason().and_then(remedy).unwrap_or_else(|| hint(&text));
-        Failed { unanswered: error.is_unanswered(), reason: error.reason(), ..Failed::new(text).next(next) }
+        let (unanswered, quotes_member) = (error.is_unanswered(), error.status().is_some());
+        Failed { unanswered, reason: error.reason(), quotes_member, ..Failed::new(text).next(next) }
+    }
+}
+
+impl From<survey::Error> for Failed {
+    fn from(error: survey::Error) -> Failed {
+        match error {
+            survey::Error::Call(error) => error.into(),
+            survey::Error::NoPages(error) => {
+                Failed::from(*error).next("--http-endpoints, if members use --listen-client-http-urls")
+            }
+            survey::Error::Unreadable { .. } => Failed::new(error.to_string()),
+            survey::Error::UnknownHold(key) => Failed::new(error.to_string())
+                .next(advice!("`{}`, if no tool is going to stop a member", mainstay!("del {key}"))),
+        }
     }
 }
 
 const TOO_LARGE: &str = "a smaller value; or a larger --max-request-bytes on every member";
 
 /// The remedy for a refusal.
-fn remedy(reason: Reason) -> Option<&'static str> {
+fn remedy(reason: Reason) -> Option<Advice> {
     Some(match reason {
-        Reason::NoUser => "log in with --user NAME:PASSWORD",
-        Reason::AuthenticationFailed => "check name and password in --user NAME:PASSWORD",
+        Reason::NoUser => "log in with --user NAME:PASSWORD".into(),
+        Reason::AuthenticationFailed => "check name and password in --user NAME:PASSWORD".into(),
         Reason::PermissionDenied => {
-            "`mainstay etcdctl user get NAME` shows the roles of a user, `role get ROLE` what a role may do"
+            advice!(
+                "`{}` shows the roles of a user, `role get ROLE` what a role may do",
+                mainstay!("etcdctl user get NAME")
+            )
         }
-        Reason::InvalidToken => "log in again with --user NAME:PASSWORD",
+        Reason::InvalidToken => "log in again with --user NAME:PASSWORD".into(),
         Reason::NoSpace => {
-            "`mainstay compact` frees the space of old revisions; if the keys themselves fill the database, delete some first. To undo a mistake from the cluster's history, raise --quota-backend-bytes instead"
+            advice!(
+                "`{}` frees the space of old revisions; if the keys themselves fill the database, delete some first. To undo a mistake from the cluster's history, raise --quota-backend-bytes instead",
+                mainstay!("compact")
+            )
         }
-        Reason::Compacted => "a newer --revision; older revisions are gone, except from a backup",
-        Reason::FutureRevision => "a lower --revision; `mainstay status` shows the newest revision",
-        Reason::TooFewStarted => "start the members that are down first; `mainstay status` shows them",
-        Reason::Unhealthy => "again in five seconds, if `mainstay status` shows all members",
-        Reason::TooLarge => TOO_LARGE,
+        Reason::Compacted => "a newer --revision; older revisions are gone, except from a backup".into(),
+        Reason::FutureRevision => {
+            advice!("a lower --revision; `{}` shows the newest revision", mainstay!("status"))
+        }
+        Reason::TooFewStarted => {
+            advice!("start the members that are down first; `{}` shows them", mainstay!("status"))
+        }
+        Reason::Unhealthy => advice!("again in five seconds, if `{}` shows all members", mainstay!("status")),
+        Reason::TooLarge => TOO_LARGE.into(),
         _ => return None,
     })
 }
 
 /// A hint for an error that the released client reports only as text. It is printed, and decides nothing.
-fn hint(text: &str) -> &'static str {
-    const RENEW: &str = "`mainstay cert renew` where ca.key is, and copy the renewed files to their machines";
-    const ADVICE: &[(&str, &str)] = &[
+fn hint(text: &str) -> Advice {
+    let renew = advice!(
+        "`{}` where ca.key is, and copy the renewed files to their machines",
+        mainstay!("cert renew")
+    );
+    let hints: [(&str, Advice); _] = [
         // First, because the text contains a prefix, which may contain any of the other texts.
-        ("quota exceeded", "`mainstay quota list` shows the limits, and `mainstay du` what holds the space"),
-        ("message larger than max", TOO_LARGE),
-        ("no leader", "`mainstay status`; a majority of the members must run and reach each other"),
-        ("certificate has expired", RENEW),
-        ("CertificateExpired", RENEW),
-        ("CertificateRevoked", "another certificate: this one was revoked"),
-        ("certificate is barred", "another certificate"),
-        ("wants a client certificate", "--cert FILE --key FILE"),
+        (
+            "quota exceeded",
+            advice!(
+                "`{}` shows the limits, and `{}` what holds the space",
+                mainstay!("quota list"),
+                mainstay!("du")
+            ),
+        ),
+        ("message larger than max", TOO_LARGE.into()),
+        (
+            "no leader",
+            advice!("`{}`; a majority of the members must run and reach each other", mainstay!("status")),
+        ),
+        ("certificate has expired", renew.clone()),
+        ("CertificateExpired", renew),
+        ("CertificateRevoked", "another certificate: this one was revoked".into()),
+        ("certificate is barred", "another certificate".into()),
+        ("wants a client certificate", "--cert FILE --key FILE".into()),
         (
             "signed by unknown authority",
-            "--cacert FILE, with the authority that signed the server's certificate",
+            "--cacert FILE, with the authority that signed the server's certificate".into(),
         ),
-        ("(https://)", "https:// before the address in --endpoints, and --cacert FILE"),
-        ("(http://)", "http:// before the address in --endpoints"),
-        ("certificate", "--cacert, --cert and --key with the files of this cluster"),
-        ("onnection refused", "check --endpoints, and whether a member runs there"),
-        ("failed to lookup", "check the host names in --endpoints"),
-        ("no answer in time", "a longer --timeout; `mainstay health` shows which member does not answer"),
+        ("(https://)", "https:// before the address in --endpoints, and --cacert FILE".into()),
+        ("(http://)", "http:// before the address in --endpoints".into()),
+        ("certificate", "--cacert, --cert and --key with the files of this cluster".into()),
+        ("onnection refused", "check --endpoints, and whether a member runs there".into()),
+        ("failed to lookup", "check the host names in --endpoints".into()),
+        (
+            "no answer in time",
+            advice!("a longer --timeout; `{}` shows which member does not answer", mainstay!("health")),
+        ),
     ];
-    ADVICE.iter().find(|(part, _)| text.contains(part)).map_or("", |(_, next)| next)
+    hints.into_iter().find(|(part, _)| text.contains(part)).map(|(_, next)| next).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Key-value pairs as rows, and ranges of keys.
 
+use advice::mainstay;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use client::{Client, Pages, prefix_end};
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
@@ -47,9 +48,8 @@ pub(crate) fn lease_text(lease: i64) -> String {
 /// Parses a lease id, which users type as hexadecimal digits.
 pub(crate) fn lease_id(text: &str) -> Done<i64> {
     i64::from_str_radix(text, 16).map_err(|_| {
-        Failed::misused(format!(
-            "{text:?} is not a lease: leases are hexadecimal numbers, as in `mainstay lease list`"
-        ))
+        Failed::misused(format!("{text:?} is not a lease: leases are hexadecimal numbers"))
+            .next(mainstay!("lease list"))
     })
 }
 

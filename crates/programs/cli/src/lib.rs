@@ -22,13 +22,14 @@ mod usual;
 
 use std::process::ExitCode;
 
+use advice::Cluster;
 use cmdline::{Call, Flags, Outcome};
 
 pub use table::wrap_help;
 pub use tree::moving::TRIAL_FLAGS;
 pub use usual::UsualFlags;
 
-use crate::{commands::status, context::Context, fail::Failed, output::say};
+use crate::{context::Context, fail::Failed, output::say};
 
 /// The index of the command's name in the words after `mainstay`. Flags may precede it.
 pub fn command_at(words: &[String]) -> Option<usize> {
@@ -60,12 +61,14 @@ pub fn load_past(flags: Flags, prefix: &[u8]) -> Result<backup::past::Loaded, Ex
         .filter(|entry| entry.changed)
         .map(|entry| format!("--{}={}", entry.flag.name, entry.value));
     let call = parse(&["get".to_owned(), String::new()].into_iter().chain(given).collect::<Vec<_>>())?;
+    let context = Context::new(call, variables()).map_err(|failed| end(Err(failed)))?;
+    let cluster = context.cluster.clone();
     let load = async {
-        let context = commands::backup::own::required(Context::new(call, variables())?).await?;
+        let context = commands::backup::own::required(context).await?;
         commands::backup::past::load(&context, prefix).await
     };
     let read = event_loop().and_then(|runtime| runtime.block_on(load));
-    read.map_err(|failed| end(Err(failed)))
+    read.map_err(|failed| end_for(&cluster, Err(failed)))
 }
 
 fn event_loop() -> fail::Done<tokio::runtime::Runtime> {
@@ -145,21 +148,29 @@ pub fn run(words: &[String]) -> ExitCode {
     };
     secrets::check(&call.path, &call.flags);
     let run = call.run;
-    let done = Context::new(call, variables()).and_then(|context| {
-        let runtime = event_loop()?;
-        let again = context.again();
+    let context = match Context::new(call, variables()) {
+        Ok(context) => context,
+        Err(failed) => return end(Err(failed)),
+    };
+    let again = context.again();
+    let done = event_loop().and_then(|runtime| {
         let done = runtime.block_on(async {
             match run(context).await {
                 // Members without a quorum do not answer, so the reason must be found separately.
-                Err(failed) if failed.unanswered => Err(status::no_quorum(&again).await.unwrap_or(failed)),
+                Err(failed) if failed.unanswered => Err(outage(&again).await.unwrap_or(failed)),
                 done => done,
             }
         });
         // A normal shutdown would wait for a thread that is reading input.
         runtime.shutdown_background();
-        done.map_err(|failed| again.explain(failed))
+        done
     });
-    end(done)
+    end_for(&again.cluster, done.map_err(|failed| again.explain(failed)))
+}
+
+async fn outage(context: &Context) -> Option<Failed> {
+    let (what, next) = survey::outage(&context.settings().ok()?).await?;
+    Some(Failed::new(what).next(next))
 }
 
 /// The environment variables. Invalid UTF-8 is replaced.
@@ -168,11 +179,16 @@ fn variables() -> Vec<(String, String)> {
     std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))).collect()
 }
 
+/// For a command that has not chosen a cluster.
 fn end(done: fail::Done) -> ExitCode {
+    end_for(&Cluster::default(), done)
+}
+
+fn end_for(cluster: &Cluster, done: fail::Done) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
-            output::eprint_text(&failed.text());
+            output::eprint_text(&failed.render(cluster));
             ExitCode::from(failed.code)
         }
     }

@@ -57,7 +57,7 @@ fn no_cure_removes_a_member_of_another_founding() {
     let other = Finding { kind: Kind::OtherFounding, ..Finding::unchecked(String::new(), String::new(), "") };
     let found = of_cluster(&changed("uun", |_, report| report.findings = vec![other.clone()]));
     let down = found.iter().find(|finding| finding.kind == Kind::MemberDown).unwrap();
-    assert!(down.cure.is_empty() && !down.next.contains("member remove"), "{down:?}");
+    assert!(down.cure.is_empty() && !down.next.encode().contains("member remove"), "{down:?}");
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn the_advice_for_a_member_that_is_down_depends_on_the_quorum() {
         ("cdd", "a quorum needs more than half of the voting members", false),
     ] {
         let found = of_cluster(&members(shape)).into_iter().find(|one| one.kind == Kind::MemberDown).unwrap();
-        assert_eq!((found.why.as_str(), found.next.contains("member remove")), (why, may_remove));
+        assert_eq!((found.why.as_str(), found.next.encode().contains("member remove")), (why, may_remove));
     }
 }
 

@@ -1,5 +1,7 @@
 //! Finds out whether a member is the one that trusts differently.
 
+use advice::{Advice, advice, mainstay};
+
 use super::PortTrust;
 use crate::{Action, Finding, Kind, Step, Weight};
 
@@ -16,7 +18,7 @@ pub fn differences(
 ) -> Vec<Finding> {
     let all = others.iter().flat_map(|(_, other)| &other.authorities).chain(&own.authorities);
     let Some((newest, _)) = all.max_by_key(|(key, since)| (**since, *key)) else { return Vec::new() };
-    let finding = |differs: &dyn Fn(&PortTrust) -> bool, what: [&str; 2], why: &str, next: &str| {
+    let finding = |differs: &dyn Fn(&PortTrust) -> bool, what: [&str; 2], why: &str, next: Advice| {
         let (id, _) = others.iter().find(|(_, other)| differs(other))?;
         Some(Finding {
             kind: Kind::TrustDiffers,
@@ -24,7 +26,7 @@ pub fn differences(
             what: format!("a member {} that {id} {}", what[0], what[1]),
             at: Vec::new(),
             why: why.into(),
-            next: next.into(),
+            next,
             cure: vec![Step::of(Action::FixCertificates)],
         })
     };
@@ -33,13 +35,13 @@ pub fn differences(
         &|other| other.authorities.contains_key(newest) && !own.authorities.contains_key(newest),
         ["lacks an authority", "trusts"],
         "it refuses certificates that others accept",
-        &copy,
+        copy.as_str().into(),
     );
     let surplus = finding(
         &|other| own.authorities.keys().any(|key| key != newest && !other.authorities.contains_key(key)),
         ["trusts an older authority", "does not"],
         "the certificates of a replaced authority still work there",
-        &copy,
+        copy.as_str().into(),
     );
     // Lists count only where their authority is trusted.
     let unrevoked = finding(
@@ -50,7 +52,10 @@ pub fn differences(
         },
         ["lacks revocations", "has"],
         "a revoked certificate still works there",
-        &format!("run `mainstay cert sync` where ca.key is, or copy the current ca.crl to {list_file}"),
+        advice!(
+            "run `{}` where ca.key is, or copy the current ca.crl to {list_file}",
+            mainstay!("cert sync")
+        ),
     );
     [lacking, surplus, unrevoked].into_iter().flatten().collect()
 }

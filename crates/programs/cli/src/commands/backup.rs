@@ -5,7 +5,7 @@ mod certified;
 mod drill;
 mod get;
 mod key;
-pub(super) mod members;
+
 pub(crate) mod own;
 pub(crate) mod past;
 mod progress;

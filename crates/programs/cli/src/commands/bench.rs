@@ -11,6 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use advice::{advice, mainstay};
 use bytes::Bytes;
 use client::{Client, Interrupt, Watches, prefix_end};
 use cmdline::typed;
@@ -158,9 +159,9 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
     let there = first.range(pb::RangeRequest { count_only: true, ..load.all() }).await?.count;
     if there > 0 {
         let what = format!("there are {} below {:?}", output::count(there, "key"), load.prefix);
-        return Err(Failed::new(what).next(format!(
-            "`mainstay del --prefix {} --yes` if an earlier run left them, else another --prefix",
-            output::quoted(&load.prefix)
+        return Err(Failed::new(what).next(advice!(
+            "`{}` if an earlier run left them, else another --prefix",
+            mainstay!("del --prefix {} --yes", output::quoted(&load.prefix))
         )));
     }
     let mut interrupt =
@@ -173,7 +174,7 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
             ran = &mut running => break ran,
             () = interrupt.wait() => {
                 load.progress.borrow_mut().wipe();
-                let cleaned = format!("`mainstay del --prefix {} --yes` removes them", output::quoted(&load.prefix));
+                let cleaned = advice!("`{}` removes them", mainstay!("del --prefix {} --yes", output::quoted(&load.prefix)));
                 if interrupted {
                     return Err(Failed::new("interrupted twice: keys of this run may be left").next(cleaned));
                 }

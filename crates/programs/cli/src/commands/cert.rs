@@ -19,6 +19,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use advice::{advice, mainstay};
 use cmdline::words;
 use config::certs_dir::{AUTHORITY, LOCAL_HOSTS};
 use serde_json::json;
@@ -114,24 +115,12 @@ pub(crate) async fn init(context: Context) -> Done {
             "Warning: the new authority has not signed these certificates: {names}\n"
         ));
     }
-    let dir = dir_flag(&context);
-    let next =
-        format!("next:  mainstay cert member NAME HOST...{dir}   and   mainstay cert user NAME{dir}\n");
+    let next = context.suggest(advice!(
+        "next:  {}   and   {}\n",
+        mainstay!("cert member NAME HOST..."),
+        mainstay!("cert user NAME")
+    ));
     made(&context, &pair, &read_back(certificate.der())?, &next, None)
-}
-
-/// The `--dir` flag for printed commands; empty for the default directory.
-fn dir_flag(context: &Context) -> String {
-    if context.flags.changed(flag::DIR) {
-        format!(" --dir {}", quoted(context.flags.get(flag::DIR)))
-    } else {
-        String::new()
-    }
-}
-
-/// The advice to run `cert sync` on this directory.
-fn sync_command(context: &Context) -> String {
-    ["`", "mainstay cert sync", &dir_flag(context), "`"].concat()
 }
 
 /// Signs a certificate for a new key and writes both.
@@ -155,10 +144,9 @@ fn issue(context: &Context, name: &str, subject: &Subject) -> Done<(Folder, Pair
     folder.write(&pair, &certificate.pem(), &key.serialize_pem(), overwrites)?;
     ledger::record(&folder, name, certificate.der())?;
     if replaced.is_some() {
-        output::eprint_text(&format!(
-            "Note: the replaced key is not revoked. Once the new one is in use, run `mainstay cert revoke --replaced {}{}`\n",
-            quoted(name),
-            dir_flag(context)
+        context.tell(advice!(
+            "Note: the replaced key is not revoked. Once the new one is in use, run `{}`\n",
+            mainstay!("cert revoke --replaced {}", quoted(name))
         ));
     }
     let facts = read_back(certificate.der())?;
@@ -193,7 +181,7 @@ pub(crate) async fn user(context: Context) -> Done {
         return Err(Failed::misused(
             "a certificate with --anonymous names no user, so it cannot have a --role",
         )
-        .next("`mainstay etcdctl user add NAME` adds a user with a password"));
+        .next(advice!("`{}` adds a user with a password", mainstay!("etcdctl user add NAME"))));
     }
     // The cluster is checked before any file is written, because the certificate gets all roles of its user.
     let grant =
@@ -208,11 +196,19 @@ pub(crate) async fn user(context: Context) -> Done {
             failed.about(what).next("the same command with --overwrite")
         })?;
     }
-    let next = format!(
-        "use it with\n  mainstay --cacert {} --cert {} --key {} status\nor with\n  --certs-dir {} --user {}\n",
+    let own = match context.flags.find(flag::ENDPOINTS.0).filter(|entry| entry.changed) {
+        Some(entry) => advice::Cluster::default().with_flag(flag::ENDPOINTS.0, &entry.given.join(",")),
+        None => advice::Cluster::default(),
+    };
+    let status = mainstay!(
+        "--cacert {} --cert {} --key {} status",
         shell_path(&folder.certificate_of(AUTHORITY)),
         shell_path(&pair.certificate),
-        shell_path(&pair.key),
+        shell_path(&pair.key)
+    );
+    let next = format!(
+        "use it with\n  {}\nor with\n  --certs-dir {} --user {}\n",
+        status.render(&own),
         shell_path(folder.dir()),
         quoted(&name)
     );
@@ -230,7 +226,7 @@ pub(crate) async fn export(context: Context) -> Done {
     let certificate = folder.pair(name)?.certificate;
     if folder.facts(&certificate)?.ends <= now() {
         let what = format!("{} has expired, and no member would accept it", certificate.display());
-        let next = format!("`mainstay cert renew {}{}` first", quoted(name), dir_flag(&context));
+        let next = advice!("`{}` first", mainstay!("cert renew {}", quoted(name)));
         return Err(Failed::new(what).next(next));
     }
     let exported = Exported::write(&folder, name)?;
@@ -259,11 +255,10 @@ fn can_export(context: &Context, name: &str) -> Done {
 fn warn_of_old_export(context: &Context, name: &str) {
     let path = folder(context).pkcs12_of(name);
     if path.exists() {
-        output::eprint_text(&format!(
-            "Warning: {} still has the old certificate; `mainstay cert export {}{} --overwrite` replaces it\n",
-            path.display(),
-            quoted(name),
-            dir_flag(context)
+        context.tell(advice!(
+            "Warning: {} still has the old certificate; `{}` replaces it\n",
+            shell_path(&path),
+            mainstay!("cert export {} --overwrite", quoted(name))
         ));
     }
 }

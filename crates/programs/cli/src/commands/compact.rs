@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use advice::{Advice, advice, mainstay};
 use backup::{Summary, Verdict};
 use client::{Client, Reason, Settings};
 use doctor::{Cause, Metrics, Seen, states};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use serde_json::json;
+use survey::{
+    backups::{Answer, ask},
+    members,
+};
 use tokio::time::Instant;
 
-use super::{
-    backup::members::{Answer, ask},
-    survey::members,
-};
 use crate::{
     change::{Goal, Plan},
     context::Context,
@@ -34,8 +35,6 @@ const REQUEST_BYTES: u64 = 3 << 19;
 const WRITER_RETURNS: Duration = Duration::from_secs(45);
 /// Looks at the backup before the wait is announced.
 const ROUNDS_SILENT: usize = 6;
-const MAKE_ROOM: &str = "delete keys (`mainstay du` shows what holds the space), or restart the members with a larger \
-                         --quota-backend-bytes; then `mainstay compact` again";
 
 pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect().await?;
@@ -54,7 +53,10 @@ pub(crate) async fn run(context: Context) -> Done {
     if backup.is_some() {
         goal.left(
             "the history that the backup lacks stays",
-            "`mainstay status` says how to mend the backup; or --accept-loss, which leaves a gap in it",
+            advice!(
+                "`{}` says how to mend the backup; or --accept-loss, which leaves a gap in it",
+                mainstay!("status")
+            ),
         );
     }
     // Compaction and defragmentation may take longer than the timeout of a request.
@@ -66,7 +68,13 @@ pub(crate) async fn run(context: Context) -> Done {
             Err(error) => return Err(error.into()),
         }
     }
-    let cure = if keep > 0 { format!("a smaller --keep; or {MAKE_ROOM}") } else { MAKE_ROOM.to_owned() };
+    let make_room = advice!(
+        "delete keys (`{}` shows what holds the space), or restart the members with a larger \
+                         --quota-backend-bytes; then `{}` again",
+        mainstay!("du"),
+        mainstay!("compact")
+    );
+    let cure = if keep > 0 { advice!("a smaller --keep; or {}", make_room) } else { make_room };
     let alarms = no_space_alarms(&client).await?;
     let mut freed = 0;
     let mut have_room = true;
@@ -83,13 +91,13 @@ pub(crate) async fn run(context: Context) -> Done {
                     one.title(),
                     failed.what
                 ),
-                "run `mainstay compact` again when all members are back",
+                advice!("run `{}` again when all members are back", mainstay!("compact")),
             ),
             Err(failed) => {
                 have_room = false;
                 goal.left(
                     format!("{} was not defragmented: {}", one.title(), failed.what),
-                    "`mainstay status`, then `mainstay compact` again, as root",
+                    advice!("`{}`, then `{}` again, as root", mainstay!("status"), mainstay!("compact")),
                 );
             }
         }
@@ -99,7 +107,11 @@ pub(crate) async fn run(context: Context) -> Done {
         clear(&client, &alarms).await?;
     }
     if !no_space_alarms(&client).await?.is_empty() {
-        let how = if have_room { "`mainstay status` names the member that has raised it" } else { "" };
+        let how = if have_room {
+            advice!("`{}` names the member that has raised it", mainstay!("status"))
+        } else {
+            Advice::default()
+        };
         goal.left("the alarm NOSPACE remains, so writes are still refused", how);
     }
     let row = Row::new(
@@ -248,7 +260,7 @@ fn check_room(
     bytes: i64,
     quota: Option<i64>,
     is_alarmed: bool,
-    cure: &str,
+    cure: &Advice,
     goal: &mut Goal,
 ) -> bool {
     let Some(quota) = quota else {
@@ -268,7 +280,14 @@ fn check_room(
         size(quota)
     );
     if one.learner {
-        goal.left(what, "promote or remove the learner, or stop it and run `mainstay etcdutl defrag --data-dir DIR`; then `mainstay compact` again");
+        goal.left(
+            what,
+            advice!(
+                "promote or remove the learner, or stop it and run `{}`; then `{}` again",
+                mainstay!("etcdutl defrag --data-dir DIR"),
+                mainstay!("compact")
+            ),
+        );
     } else if is_alarmed || bytes >= quota - quota / 100 {
         goal.left(what, cure);
     } else {

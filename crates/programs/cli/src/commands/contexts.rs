@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use advice::{local, mainstay};
 use backup::Packing;
 use client::{Tls, endpoint_entries};
 use cmdline::words;
@@ -34,7 +35,7 @@ pub(crate) async fn add(context: Context) -> Done {
     })?;
     let mut plain = format!("saved in {}:\n{}", context.contexts.path()?.display(), entry.text());
     plain.extend(
-        (!is_current).then(|| format!("to make it current: mainstay context use {}\n", quoted(name))),
+        (!is_current).then(|| format!("to make it current: {}\n", local!("context use {}", quoted(name)))),
     );
     output::one(context.format, row(&entry, is_current), plain)
 }
@@ -127,9 +128,10 @@ fn row(entry: &Entry, is_current: bool) -> Row {
 pub(crate) async fn list(context: Context) -> Done {
     let list = context.contexts.read()?;
     if list.entries.is_empty() && context.format == Format::Plain {
-        return output::say(
-            "there are no contexts; to add one: mainstay context add NAME --endpoints HOST\n",
-        );
+        return output::say(&format!(
+            "there are no contexts; to add one: {}\n",
+            local!("context add NAME --endpoints HOST")
+        ));
     }
     if let Some(current) = &list.current {
         if list.find(current).is_none() {
@@ -152,7 +154,7 @@ fn warn_if_overridden(context: &Context) {
 pub(crate) async fn make_current(context: Context) -> Done {
     let name = context.args.first();
     if name.is_some() == context.flags.get(flag::NONE) {
-        return Err(Failed::misused("give the name of a context, or --none").next("mainstay context list"));
+        return Err(Failed::misused("give the name of a context, or --none").next(mainstay!("context list")));
     }
     context.contexts.change(|list| {
         list.current = name.map(|name| named(list, name)).transpose()?.map(|entry| entry.name.clone());

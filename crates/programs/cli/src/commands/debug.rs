@@ -21,7 +21,7 @@ use doctor::Seen;
 use flate2::{Compression, write::GzEncoder};
 use serde_json::{Map, Value, json};
 
-use super::{survey::Survey, top};
+use super::top;
 use crate::{
     change::Goal,
     context::Context,
@@ -61,7 +61,7 @@ const LOG_TEXTS: [&str; 18] = [
 const SECRET_FLAGS: [&str; 4] = ["discovery", "discovery-token", "discovery-user", "discovery-password"];
 
 const README: &str = "\
-What `mainstay debug` found. It contains no values from the database.
+A report on a cluster, for a bug report. It contains no values from the database.
 status.json        the status that each member reports
 doctor.json        what is wrong, and what to do
 metrics/           the metrics of each member, twice, five seconds apart
@@ -112,9 +112,9 @@ async fn gather(context: &Context, archive: &mut Archive, goal: &mut Goal) -> Do
         archive.add(name, bytes).map_err(|error| Failed::new(format!("{name} cannot be added: {error}")))
     };
     add(archive, "README", README.as_bytes())?;
-    let survey = Survey::of(context).await?;
+    let survey = context.survey().await?;
     if survey.is_blind() {
-        return Err(survey.failure());
+        return Err(Failed::of_survey(&survey));
     }
     let seen = &survey.seen;
     let states: Value = seen.iter().map(state).collect();
@@ -125,7 +125,7 @@ async fn gather(context: &Context, archive: &mut Archive, goal: &mut Goal) -> Do
     let about =
         json!({ "made": seconds(), "by": env!("CARGO_PKG_VERSION"), "members": states, "alarms": alarms });
     add(archive, "status.json", format!("{about:#}\n").as_bytes())?;
-    let found = doctor::document(super::doctor::examine(context, &survey).await);
+    let found = doctor::document(survey.examine().await);
     add(archive, "doctor.json", format!("{found:#}\n").as_bytes())?;
 
     // That a member is down may be the subject of the report.

@@ -1,5 +1,6 @@
 //! `del`: deletes a key or a range, but none of Mainstay's own keys that the range merely contains.
 
+use advice::{advice, mainstay};
 use client::Client;
 use keyspace::{Class, Own, Selection};
 use proto::etcdserverpb::{self as pb, request_op::Request, response_op::Response};
@@ -30,7 +31,7 @@ pub(crate) async fn run(context: Context) -> Done {
         }
     }
     kept.tell("this keeps", |own| {
-        Some(format!("only `mainstay del {} --prefix` deletes them", own.prefix()))
+        Some(context.suggest(advice!("only `{}` deletes them", mainstay!("del {} --prefix", own.prefix()))))
     });
     if count == 0 {
         output::eprint_text("nothing to delete: there is no such key\n");

@@ -2,6 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
+use advice::{advice, mainstay};
 use client::Client;
 use cmdline::words;
 use mvcc::Store;
@@ -13,7 +14,6 @@ use quota::{
 use serde_json::{Value, json};
 use snapshots::dbfile::{self, For};
 
-use super::space_pages;
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -38,18 +38,14 @@ pub(crate) async fn run(context: Context) -> Done {
     let client = context.connect().await?;
     let range = prefix_range(&prefix);
     let keys = pb::RangeRequest { key: range.key, range_end: range.end, ..Default::default() };
-    let page =
-        space_pages::first(&context, &client, &space_pages::usage_path(&prefix, max), keys.clone()).await;
+    let page = context.page(&client, &survey::pages::usage_path(&prefix, max), keys.clone()).await;
     // etcd with a second port answers calls, but no request for a page.
     match page.or_else(|failed| {
         if failed.unanswered && !context.is_typed(flag::HTTP_ENDPOINTS) { Ok(None) } else { Err(failed) }
     })? {
         Some(breakdown) => show(context.format, &breakdown, true),
         None => {
-            output::eprint_text(
-                "This server does not report its space, so all keys are read. For their history, run\n  \
-                 mainstay etcdctl snapshot save FILE\n  mainstay du --from FILE\n",
-            );
+            context.tell(advice!("This server does not report its space, so all keys are read. For their history, run\n  {}\n  {}\n", mainstay!("etcdctl snapshot save FILE"), mainstay!("du --from FILE")));
             show(context.format, &by_reading(&client, keys, prefix.len(), max).await?, false)
         }
     }
@@ -61,7 +57,7 @@ fn of_snapshot(path: &Path, prefix: &[u8], max: usize) -> Done<Breakdown> {
         .and_then(|()| dbfile::open(&snapshots::LocalFile::clear(path), For::Reading, Some(LOCK_TIMEOUT)));
     let unreadable = |why: String| {
         Failed::new(format!("{} cannot be read as a snapshot: {why}", path.display()))
-            .next("mainstay etcdctl snapshot save FILE")
+            .next(mainstay!("etcdctl snapshot save FILE"))
     };
     let db = opened.map_err(|failure| unreadable(failure.text))?;
     let (store, _) = Store::open(db.snapshot()).map_err(|error| unreadable(error.to_string()))?;

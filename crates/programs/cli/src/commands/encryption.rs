@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use advice::{advice, mainstay};
 use cipher::KeySource;
 use client::{Client, Settings};
 use cmdline::words;
@@ -16,7 +17,7 @@ use keysource::{KeyReport, Problem, Report};
 use serde_json::json;
 
 use self::members::Member;
-use super::survey::members as statuses;
+
 use crate::{
     change::Goal,
     context::Context,
@@ -53,14 +54,17 @@ pub(crate) async fn new_key(context: Context) -> Done {
         if adds { keysource::add_key(&path_of(name)) } else { keysource::create_key_file(&path_of(name)) };
     let id = written.map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => Failed::new(format!("{name} exists, and data may need the key in it"))
-            .next(format!("mainstay encryption new-key {} --add", quoted(name))),
+            .next(mainstay!("encryption new-key {} --add", quoted(name))),
         _ => Failed::new(format!("no key was written to {name}: {error}")),
     })?;
     let row = Row::new([("key_id", json!(id)), ("file", json!(name))], vec![id.clone()]);
     let next = if adds {
-        "The older keys can be removed from it once `mainstay encryption status` shows the new key.\n"
+        context.suggest(advice!(
+            "The older keys can be removed from it once `{}` shows the new key.\n",
+            mainstay!("encryption status")
+        ))
     } else {
-        ""
+        String::new()
     };
     let plain = format!(
         "{id}\nKeep a copy of {name} in a safe place, away from the data. Without it the data is lost.\n{next}"
@@ -137,9 +141,9 @@ fn of_directory(name: &str, path: &Path) -> Done<Member> {
 
 /// The settings with the user's token, and the members with their reports.
 async fn ask(context: &Context, client: &Client) -> Done<(Settings, Vec<Member>)> {
-    let settings = Settings { token: client.token(), ..client.settings().clone() };
+    let settings = survey::logged_in(client);
     let members = match context.flags.get(flag::HTTP_ENDPOINTS) {
-        "" => statuses(client).await?.iter().map(Member::of).collect(),
+        "" => survey::members(client).await?.iter().map(Member::of).collect(),
         list => {
             let at = |address: &str| Member {
                 name: address.to_owned(),
@@ -165,7 +169,7 @@ fn print(context: &Context, members: &[Member]) -> Done {
         Some(format!(
             "\n{}: {}",
             member.name,
-            reason.or(problem.map(|(what, next)| format!("{what}; {next}")))?
+            reason.or(problem.map(|(what, next)| context.suggest(advice!("{what}; {}", next))))?
         ))
     });
     let reasons: String = reasons.collect();

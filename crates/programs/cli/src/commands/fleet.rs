@@ -13,6 +13,7 @@ mod page;
 
 use std::time::SystemTime;
 
+use advice::{advice, mainstay};
 use serde_json::{Value, json};
 use tokio::{sync::Semaphore, task::JoinSet};
 
@@ -91,24 +92,20 @@ impl Report {
 pub(crate) async fn run(context: Context) -> Done {
     let path = match context.arg(0) {
         "" => context.contexts.existing().map(std::path::Path::to_owned).ok_or_else(|| {
-            Failed::misused("no file is given, and there are no contexts")
-                .next("mainstay fleet FILE, or mainstay context add NAME --endpoints HOST")
+            Failed::misused("no file is given, and there are no contexts").next(advice!(
+                "{}, or {}",
+                mainstay!("fleet FILE"),
+                mainstay!("context add NAME --endpoints HOST")
+            ))
         })?,
         path => cmdline::words::to_os(path).into(),
     };
-    let clusters = file::read(&path, context.timeout())?;
+    let clusters = file::read(&path, context.timeout(), context.args.is_empty())?;
     let address = context.flags.get(flag::LISTEN);
     if !address.is_empty() {
         return page::serve(address, clusters).await;
     }
-    let mut reports = look_at(&clusters).await;
-    for report in reports.iter_mut().filter(|_| context.args.is_empty()) {
-        let mut own = context.again();
-        own.flags.set_plainly(flag::CONTEXT.0, &report.name).map_err(Failed::misused)?;
-        for trouble in &mut report.troubles {
-            trouble.next = own.advice(&trouble.next);
-        }
-    }
+    let reports = look_at(&clusters).await;
     if context.flags.get(flag::DISCOVERY) {
         output::say(output::document(&page::discovery(&reports)))?;
         return Ok(());

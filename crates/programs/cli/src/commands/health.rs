@@ -1,5 +1,6 @@
 //! `health`: whether each endpoint serves.
 
+use advice::{Advice, advice, mainstay};
 use client::{Client, Reason, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
@@ -26,7 +27,7 @@ pub(crate) async fn run(context: Context) -> Done {
             };
             let problem = match read.await {
                 Err(error) if error.reason() != Some(Reason::PermissionDenied) => {
-                    Some(Failed::from(error).what)
+                    Some(survey::describe(&error).into())
                 }
                 _ => alarms(&only).await,
             };
@@ -37,6 +38,7 @@ pub(crate) async fn run(context: Context) -> Done {
     all.sort_by_key(|(index, ..)| *index);
     let healthy = all.iter().all(|(_, _, problem, _)| problem.is_none());
     let rows = all.into_iter().map(|(_, endpoint, error, took)| {
+        let error = error.map(|error| context.suggest(error));
         let ms = took.as_secs_f64() * 1e3;
         let tone = if error.is_none() { Tone::Good } else { Tone::Bad };
         let row = Row::new(
@@ -60,15 +62,16 @@ pub(crate) async fn run(context: Context) -> Done {
 }
 
 /// The active alarms, which stop writes or all requests.
-async fn alarms(settings: &Settings) -> Option<String> {
+async fn alarms(settings: &Settings) -> Option<Advice> {
     let asked = async { Client::open(settings).await?.alarm(pb::AlarmRequest::default()).await };
     let raised = match asked.await {
         Ok(reply) => reply.alarms,
         Err(error) if error.reason() == Some(Reason::PermissionDenied) => return None,
-        Err(error) => return Some(format!("the alarms cannot be read: {}", Failed::from(error).what)),
+        Err(error) => return Some(advice!("the alarms cannot be read: {}", survey::describe(&error))),
     };
     let mut names: Vec<_> = raised.iter().map(|alarm| alarm.alarm().as_str_name()).collect();
     names.sort_unstable();
     names.dedup();
-    (!names.is_empty()).then(|| format!("alarm {}: `mainstay doctor` says what to do", names.join(", ")))
+    (!names.is_empty())
+        .then(|| advice!("alarm {}: `{}` says what to do", names.join(", "), mainstay!("doctor")))
 }

@@ -6,6 +6,7 @@ mod timeline;
 
 use std::{collections::BTreeMap, time::Duration};
 
+use advice::mainstay;
 use backup::{
     history::{self, Change, Event, Since, Version, When},
     past::Source,
@@ -52,11 +53,11 @@ pub(crate) async fn run(context: Context) -> Done {
         && !context.flags.changed(flag::FROM)
     {
         let key = output::quoted(context.arg(0));
-        let undo = context.suggest(&match (span.is_one(), key.starts_with('-')) {
-            (true, false) => format!("mainstay undo {key}"),
-            (true, true) => format!("mainstay undo -- {key}"),
-            (false, false) => format!("mainstay undo --prefix {key}"),
-            (false, true) => format!("mainstay undo --prefix={key}"),
+        let undo = context.suggest(match (span.is_one(), key.starts_with('-')) {
+            (true, false) => mainstay!("undo {key}"),
+            (true, true) => mainstay!("undo -- {key}"),
+            (false, false) => mainstay!("undo --prefix {key}"),
+            (false, true) => mainstay!("undo --prefix={key}"),
         });
         output::eprint_text(&format!("to bring deleted keys back: {undo}\n"));
     }

@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal, Read};
 
+use advice::{advice, mainstay};
 use cmdline::words;
 use proto::etcdserverpb::{
     self as pb, compare, request_op::Request as Operation, response_op::Response as Answer,
@@ -82,13 +83,13 @@ pub(crate) async fn get(context: Context) -> Done {
         let end_of_flags = if span.key.starts_with(b"-") { "-- " } else { "" };
         let key = format!("{end_of_flags}{}", usertext::escape::shell_word(&span.key));
         let next = match keys {
-            Keys::Cluster(_) => format!(
+            Keys::Cluster(_) => advice!(
                 "{}\n       if it was deleted: {}\n       to bring it back:  {}",
-                context.suggest(&format!("mainstay get --prefix {key}")),
-                context.suggest(&format!("mainstay history {key}")),
-                context.suggest(&format!("mainstay undo {key}"))
+                mainstay!("get --prefix {key}"),
+                mainstay!("history {key}"),
+                mainstay!("undo {key}")
             ),
-            Keys::Stored(_) => "--prefix; or another --at or --revision".to_owned(),
+            Keys::Stored(_) => "--prefix; or another --at or --revision".into(),
         };
         return Err(Failed::new(what).next(next));
     }
@@ -97,7 +98,7 @@ pub(crate) async fn get(context: Context) -> Done {
         && context.format == Format::Plain
         && matches!(keys, Keys::Cluster(_))
     {
-        let undo = context.suggest(&format!("mainstay undo --prefix {}", output::quoted(context.arg(0))));
+        let undo = context.suggest(mainstay!("undo --prefix {}", output::quoted(context.arg(0))));
         output::eprint_text(&format!("no key has this prefix; if keys were deleted: {undo}\n"));
     }
     let written = matches!(context.format, Format::Jsonl | Format::Name)

@@ -1,5 +1,6 @@
 //! `lease`: manages leases.
 
+use advice::mainstay;
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
@@ -74,7 +75,9 @@ pub(crate) async fn get(context: Context) -> Done {
 async fn existing(client: &client::Client, id: i64) -> Done<pb::LeaseTimeToLiveResponse> {
     let reply = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await?;
     if reply.ttl < 0 {
-        return Err(Failed::new(format!("there is no lease {}", lease_text(id))).next("mainstay lease list"));
+        return Err(
+            Failed::new(format!("there is no lease {}", lease_text(id))).next(mainstay!("lease list"))
+        );
     }
     Ok(reply)
 }
@@ -101,7 +104,7 @@ pub(crate) async fn keep_alive(context: Context) -> Done {
         let reply = if once { Some(client.keep_alive_once(id).await?) } else { alive.next().await };
         let Some(reply) = reply else {
             return Err(Failed::new(format!("lease {} has expired or was revoked", lease_text(id)))
-                .next("mainstay lease grant TTL"));
+                .next(mainstay!("lease grant TTL")));
         };
         let row =
             Row::new([("lease", json!(lease_text(id))), ("ttl", json!(reply.ttl))], vec![lease_text(id)]);

@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use advice::{advice, mainstay};
 use client::{Client, Election, Error, Interrupt, Mutex, Observer, Session};
 use cmdline::words;
 use proto::mvccpb::KeyValue;
@@ -57,7 +58,7 @@ async fn patiently<T>(what: &str, work: impl Future<Output = T>) -> T {
 /// The error for a lost lock or leadership.
 fn lost(what: &str) -> Failed {
     Failed::new(format!("{what} is lost: its key was deleted, or its lease could not be renewed in time"))
-        .next("`mainstay status`; with a longer --ttl it survives longer failures")
+        .next(advice!("`{}`; with a longer --ttl it survives longer failures", mainstay!("status")))
 }
 
 /// Releases a lock or a leadership, so that the next client need not wait until the lease expires. Since the cluster

@@ -6,11 +6,12 @@ mod retire;
 
 use std::{net::IpAddr, time::Duration};
 
+use advice::{advice, local, mainstay};
 use client::{Client, Settings};
 use proto::etcdserverpb as pb;
 use serde_json::json;
+use survey::{Releases, pages};
 
-use super::{releases::Releases, reports, space_pages, survey};
 use crate::{
     change::Plan,
     context::Context,
@@ -79,7 +80,7 @@ async fn find(client: &Client, word: &str) -> Done<pb::Member> {
 }
 
 fn no_member(word: &str) -> Failed {
-    Failed::new(format!("there is no member {word:?}")).next("mainstay member list")
+    Failed::new(format!("there is no member {word:?}")).next(mainstay!("member list"))
 }
 
 /// The member with this id or name. A member that has not started has no name yet, so its host name is used.
@@ -112,9 +113,9 @@ pub(crate) async fn add(context: Context) -> Done {
     let learner = !context.flags.get(flag::VOTER);
     let voters = before.iter().filter(|member| !member.is_learner).count();
     if let Some(other) = before.iter().find(|member| !name.is_empty() && member.name == name) {
-        return Err(Failed::new(format!("member {:x} is called {name:?} already", other.id)).next(format!(
-            "another name; or `mainstay member remove {}` first, if the new one replaces it",
-            quoted(&name)
+        return Err(Failed::new(format!("member {:x} is called {name:?} already", other.id)).next(advice!(
+            "another name; or `{}` first, if the new one replaces it",
+            mainstay!("member remove {}", quoted(&name))
         )));
     }
     let stops_writes = !learner && voters == 1;
@@ -141,7 +142,10 @@ pub(crate) async fn add(context: Context) -> Done {
     let mut row = row(&member);
     row.fields.insert("initial_cluster".into(), json!(initial));
     let promote = if learner {
-        format!("\nand, once it has caught up:\n  mainstay member promote {:x}\n", member.id)
+        context.suggest(advice!(
+            "\nand, once it has caught up:\n  {}\n",
+            mainstay!("member promote {:x}", member.id)
+        ))
     } else {
         String::new()
     };
@@ -152,13 +156,13 @@ pub(crate) async fn add(context: Context) -> Done {
     // It contains the names that the other members have chosen.
     let initial = quoted(&initial);
     let tls = if peers.contains("https://") { "\nand with the TLS flags of the other members" } else { "" };
-    let plain = format!(
-        "added {:x}; start it with\n  mainstay server --name {name} --data-dir {data_dir} \\\n    \
+    let server = local!(
+        "server --name {name} --data-dir {data_dir} \\\n    \
          --initial-cluster-state existing --initial-cluster {initial} \\\n    \
          --initial-advertise-peer-urls {peers} --listen-peer-urls {peers} \\\n    \
-         --advertise-client-urls {clients} --listen-client-urls {clients}{tls}\n{promote}",
-        member.id
+         --advertise-client-urls {clients} --listen-client-urls {clients}"
     );
+    let plain = format!("added {:x}; start it with\n  {server}{tls}\n{promote}", member.id);
     output::one(context.format, row, plain)?;
     output::eprint_text(&protections(&client).await);
     goal.reached()
@@ -166,10 +170,13 @@ pub(crate) async fn add(context: Context) -> Done {
 
 /// Names the flags of the other members without which a new one would weaken the cluster; empty if there are none.
 async fn protections(client: &Client) -> String {
-    let reports = reports::ask_endpoints::<doctor::Report>(client.settings(), routes::Route::Report).await;
+    let reports = pages::of_endpoints::<doctor::Report>(client.settings(), routes::Route::Report).await;
     let mut text = String::new();
     if reports.iter().flat_map(|report| &report.encryption).any(|encryption| encryption.key.is_some()) {
-        text += "Note: the cluster is encrypted: add --encryption-key-file, with a key from `mainstay encryption new-key FILE`\n";
+        text += &format!(
+            "Note: the cluster is encrypted: add --encryption-key-file, with a key from `{}`\n",
+            local!("encryption new-key FILE")
+        );
     }
     if reports.iter().any(|report| report.settings.backup_to.is_some()) {
         text += "Note: the cluster keeps a backup: add the --backup- flags of the other members\n";
@@ -219,8 +226,10 @@ pub(crate) async fn remove(context: Context) -> Done {
     let voters = members.iter().filter(|member| !member.is_learner).count();
     let left = voters - usize::from(!member.is_learner);
     if left == 0 {
-        return Err(Failed::new("this is the only voting member, which cannot be removed")
-            .next("add another member first, with `mainstay member add NAME PEER_URL`; or stop the server to shut down the cluster"));
+        return Err(Failed::new("this is the only voting member, which cannot be removed").next(advice!(
+            "add another member first, with `{}`; or stop the server to shut down the cluster",
+            mainstay!("member add NAME PEER_URL")
+        )));
     }
     gate::respect_hold(&client, &members, Some(&member)).await?;
     let mut remaining = survey::members(&client).await?;
@@ -234,9 +243,10 @@ pub(crate) async fn remove(context: Context) -> Done {
     if !is_known {
         plan.not_checked("whether the other members run: none answers at its client URL");
     } else if !member.is_learner && doctor::states(&remaining).count() <= left / 2 {
-        return Err(Failed::new(format!("not done: {}", removal(&member, &remaining, left))).next(
-            "start or remove those members first; if they only cannot be reached from here, `mainstay etcdctl member remove ID`",
-        ));
+        return Err(Failed::new(format!("not done: {}", removal(&member, &remaining, left))).next(advice!(
+            "start or remove those members first; if they only cannot be reached from here, `{}`",
+            mainstay!("etcdctl member remove ID")
+        )));
     }
     let Some(mut goal) = plan.ask(&context, Some(&client)).await? else { return Ok(()) };
     // A tool may have taken the hold during the question.
@@ -256,20 +266,21 @@ pub(crate) async fn remove(context: Context) -> Done {
     }
     let mut plain = format!("removed {}; its data directory can be deleted\n", label(&member));
     if marked.as_ref().is_some_and(|marked| marked.bars(&client)) {
-        plain = format!(
-            "removed {}; keep its data directory until `mainstay status` on another machine is healthy\n",
-            label(&member)
-        );
+        plain = context.suggest(advice!(
+            "removed {}; keep its data directory until `{}` on another machine is healthy\n",
+            label(&member),
+            mainstay!("status")
+        ));
     } else if !has_quorum(&context, &client, &remaining).await {
         plain = format!("removed {}; keep its data directory\n", label(&member));
         goal.left(
             "the remaining members have no quorum",
-            "`mainstay status`, and start the members that are down",
+            advice!("`{}`, and start the members that are down", mainstay!("status")),
         );
     }
     if let Some(marked) = &marked {
         marked.confirm(&client, &remaining, &mut goal).await;
-        plain += &marked.advice();
+        plain += &context.suggest(marked.advice());
     }
     output::one(context.format, row(&member), plain)?;
     goal.reached()
@@ -281,7 +292,7 @@ async fn has_quorum(context: &Context, client: &Client, members: &[doctor::Seen]
     if endpoints.is_empty() {
         return true;
     }
-    let settings = Settings { endpoints, ..space_pages::logged_in(client) };
+    let settings = Settings { endpoints, ..survey::logged_in(client) };
     let confirmed = async {
         while async { all(&Client::open(&settings).await?).await }.await.is_err() {
             tokio::time::sleep(RETRY).await;

@@ -1,16 +1,14 @@
 //! `quota`: writes the keys that hold limits, and lists limits with their use.
 
+use advice::mainstay;
 use client::Client;
 use cmdline::{typed::Text, words};
 use proto::etcdserverpb::{self as pb, compare, request_op::Request as Operation};
-use quota::{
-    Amount, Gauge, Ignored, Limit, Name, RULES_PREFIX, Report, Resource, RuleStatus, Scope, Target,
-    prefix_range,
-};
+use quota::{Amount, Gauge, Ignored, Limit, Name, Report, Resource, RuleStatus, Scope, Target};
 use routes::Route;
 use serde_json::json;
+use survey::{Answer, pages, quotas::rule_keys};
 
-use super::{space_pages, survey};
 use crate::{
     change::Goal,
     context::Context,
@@ -54,14 +52,14 @@ pub(crate) async fn remove(context: Context) -> Done {
     let request = pb::DeleteRangeRequest { key: target.key().into(), ..Default::default() };
     let deleted = context.connect().await?.delete(request).await.map_err(for_root)?.deleted;
     if deleted == 0 && !context.flags.get(flag::IF_EXISTS) {
-        return Err(Failed::new(format!("{target} has no limit")).next("mainstay quota list"));
+        return Err(Failed::new(format!("{target} has no limit")).next(mainstay!("quota list")));
     }
     output::one(context.format, target_row(&target), format!("{target} has no limit now\n"))
 }
 
 pub(crate) async fn list(context: Context) -> Done {
     let client = context.connect().await?;
-    let report = match space_pages::first(&context, &client, Route::Quotas.path(), rule_keys()).await? {
+    let report = match context.page(&client, Route::Quotas.path(), rule_keys()).await? {
         Some(report) => report,
         None => {
             output::eprint_text("Warning: this server does not enforce limits\n");
@@ -81,10 +79,6 @@ pub(crate) async fn list(context: Context) -> Done {
 }
 
 /// The keys that hold limits.
-pub(crate) fn rule_keys() -> pb::RangeRequest {
-    let range = prefix_range(RULES_PREFIX);
-    pb::RangeRequest { key: range.key, range_end: range.end, ..Default::default() }
-}
 
 fn target(context: &Context) -> Done<Target> {
     let user = context.flags.get(flag::FOR_USER);
@@ -174,25 +168,26 @@ async fn verify(client: &Client, target: &Target, limit: &Limit) -> Goal {
         return goal;
     }
     let say = |text: String| output::eprint_text(&usertext::escape::controls(format!("Warning: {text}\n")));
-    let seen = survey::members(client).await.unwrap_or_else(|failed| {
-        say(format!("it is not known whether the members enforce limits: {}", failed.what));
+    let seen = survey::members(client).await.unwrap_or_else(|error| {
+        say(format!("it is not known whether the members enforce limits: {}", survey::describe(&error)));
         Vec::new()
     });
     let mut exceeded = None;
-    for member in space_pages::quotas_of(&seen, &space_pages::logged_in(client)).await {
-        match member.report {
-            Ok(Some(report)) => {
+    let answers = pages::of_each::<Report>(&seen, &survey::logged_in(client), Route::Quotas).await;
+    for (member, answer) in seen.iter().zip(answers) {
+        match answer {
+ Answer::Given(Some(report)) => {
                 let rules = report.rules.into_iter().filter(|rule| rule.target == *target && rule.limit == limit.to_string());
                 exceeded = exceeded.or(rules.flat_map(|rule| rule.gauges).find(|gauge| gauge.used > gauge.max));
             }
-            Ok(None) => goal.left(
+            Answer::Given(None) => goal.left(
                 format!(
                     "the limit is stored, but member {} runs etcd or an earlier release, and does not enforce limits",
-                    member.label
-                ),
+                    member.label() ),
                 "replace it with this release; the limit then applies there too",
             ),
-            Err(failed) => say(format!("it is not known whether member {} enforces limits: {}", member.label, failed.what)),
+            Answer::Down(_) => {}
+Answer::Unknown(why) => say(format!("it is not known whether {} enforces limits: {why}", member.title())),
         }
     }
     if let Some(Gauge { resource, used, child, .. }) = exceeded {

@@ -2,21 +2,21 @@
 
 mod first;
 mod judge;
+mod rivals;
 mod source;
 mod steps;
 
 use std::{
     path::{Path, PathBuf},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
-use client::{Client, Endpoint};
+use advice::{Advice, advice, mainstay};
 use cmdline::words;
-use etcdutl::{Peer, Renewal, Survivor, are_alike};
-use proto::etcdserverpb as pb;
+use etcdutl::{Renewal, Survivor, are_alike};
+
 use serde_json::{Value, json};
 use snapshots::{Failure, Key};
-use tokio::{net::TcpStream, time::timeout};
 
 use self::{
     judge::{Verdict, judge},
@@ -35,8 +35,6 @@ use crate::{
 /// The new cluster's revision is the survivor's plus this number, as after a restore. The lost members cannot have
 /// been that far ahead of the survivor.
 const RAISED_BY: u64 = 1_000_000_000;
-/// Timeout for connecting to the address of another member.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const HEADS: &[&str] = &["MEMBER", "LOG", "COMMITTED", "REVISION", "KEYS", "WHERE"];
 
@@ -58,7 +56,10 @@ fn check_one_log(sources: &[String], wal_dir: Option<&Path>) -> Done {
         return Ok(());
     }
     Err(Failed::misused("--wal-dir names the log of one member, but several directories were given").next(
-        "`mainstay recover plan DIRECTORY --wal-dir LOG -o json > m1.json` for each member, and then make the plan from those files",
+        advice!(
+            "`{}` for each member, and then make the plan from those files",
+            mainstay!("recover plan DIRECTORY --wal-dir LOG -o json > m1.json")
+        ),
     ))
 }
 
@@ -83,7 +84,7 @@ pub(crate) async fn plan(context: Context) -> Done {
         Verdict::Start | Verdict::Stop => None,
     };
     if let Some(chosen) = chosen
-        && let Some(unclear) = check_silence(&context, &left[chosen]).await?
+        && let Some(unclear) = rivals::check(&context, &left[chosen]).await?
     {
         output::eprint_text(&format!("Warning: {}\n", unclear.what));
     }
@@ -94,7 +95,7 @@ pub(crate) async fn plan(context: Context) -> Done {
     output::rows(context.format, HEADS, rows)?;
     if context.format == Format::Plain {
         for line in chosen.map_or_else(Vec::new, |chosen| differences(&left, chosen, key.as_ref())) {
-            output::say(format!("\n{line}\n"))?;
+            output::say(context.suggest(advice!("\n{}\n", line)))?;
         }
         output::say(format!("\n{}", steps::text(&verdict, &left, &live, &encryption::key_flags(&context))))?;
     }
@@ -132,7 +133,7 @@ fn row(survivor: &Survivor, chosen: bool) -> Row {
 
 /// Warns about survivors that have the same log as the chosen survivor but different data, which means that one of
 /// the two is damaged. Only directories on this machine can be compared.
-fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
+fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<Advice> {
     let best = &left[chosen];
     let is_here = |survivor: &&Survivor| Path::new(&survivor.data_dir).join("member").is_dir();
     if !is_here(&best) {
@@ -143,12 +144,10 @@ fn differences(left: &[Survivor], chosen: usize, key: Key<'_>) -> Vec<String> {
         let name = judge::label(&other.name, &other.id);
         let best_name = judge::label(&best.name, &best.id);
         match are_alike(best, other, key) {
-            Ok(Some(false)) => Some(format!(
-                "Warning: {name} and {best_name} hold different data where they should be equal, so one of them is damaged. \
-                 Look for a backup (`mainstay backup list --to BACKUP`) before you go on."
-            )),
+            Ok(Some(false)) => Some(advice!("Warning: {name} and {best_name} hold different data where they should be equal, so one of them is damaged. \
+                 Look for a backup (`{}`) before you go on.", mainstay!("backup list --to BACKUP"))),
             Ok(_) => None,
-            Err(error) => Some(format!("Warning: {name} cannot be compared with {best_name}: {error}")),
+            Err(error) => Some(advice!("Warning: {name} cannot be compared with {best_name}: {error}")),
         }
     });
     sentences.collect()
@@ -161,11 +160,11 @@ pub(crate) async fn apply(context: Context) -> Done {
     let key_flags = encryption::key_flags(&context);
     let mut renewal = Renewal::of(&dir, wal_dir.as_deref(), context.flags.get(flag::STATE), key.as_ref())
         .map_err(|failure| {
-            let next = format!("mainstay recover plan {}{key_flags}", quoted(context.arg(0)));
+            let next = mainstay!("recover plan {}{key_flags}", quoted(context.arg(0)));
             Failed::from(failure).next(next)
         })?;
     let survivor = renewal.survivor().clone();
-    if let Some(unclear) = check_silence(&context, &survivor).await? {
+    if let Some(unclear) = rivals::check(&context, &survivor).await? {
         return Err(unclear);
     }
     warn(&survivor);
@@ -202,79 +201,6 @@ pub(crate) async fn apply(context: Context) -> Done {
         steps::after_apply(&survivor, &key_flags)
     );
     output::one(context.format, row, plain)
-}
-
-/// Checks whether the old cluster is still running, by connecting to the other members. Two clusters side by side would
-/// each have their own clients. If a server that accepts the connection might be a member with newer data, returns a
-/// warning that `apply` must not ignore.
-///
-/// # Errors
-/// When the old cluster has a leader, or another survivor has become a new cluster.
-async fn check_silence(context: &Context, survivor: &Survivor) -> Done<Option<Failed>> {
-    let settings = context.settings()?;
-    let mut unclear = None;
-    for member in survivor.members.iter().filter(|member| member.id != survivor.id) {
-        let Some(url) = member.client_urls.first() else { continue };
-        let Ok(endpoint) = Endpoint::parse(url, false) else { continue };
-        let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(&endpoint.authority)).await;
-        if !matches!(connected, Ok(Ok(_))) {
-            continue;
-        }
-        let asked = async {
-            let client = Client::open(&settings.only(url)).await?;
-            let status = client.status(pb::StatusRequest {}).await?;
-            Ok::<_, client::Error>((client, status))
-        };
-        let name = judge::label(&member.name, &member.id);
-        match asked.await {
-            Ok((client, status)) => {
-                // The member id may differ: a load balancer may answer for any member.
-                let cluster = status.header.map(|header| format!("{:x}", header.cluster_id));
-                if cluster.as_ref() != Some(&survivor.cluster) {
-                    check_newer(&client, member, url).await?;
-                } else if status.leader != 0 {
-                    let what = format!("{name} answers at {url} and has a leader: the cluster works");
-                    return Err(Failed::new(what)
-                        .next("`mainstay status`; start this member again, and it catches up"));
-                } else {
-                    let what = format!(
-                        "{name} runs at {url} without a leader, and may have newer data: pass {url} to `mainstay recover plan`, too"
-                    );
-                    unclear = Some(
-                        Failed::new(what).next("do what that plan says; it may need this member stopped"),
-                    );
-                }
-            }
-            Err(error) => {
-                let error = Failed::from(error).what;
-                let what = format!(
-                    "a process listens at {url}, the address of {name}, but does not report whether it has a quorum: {error}"
-                );
-                unclear = Some(Failed::new(what).next(
-                    "--cacert, --cert and --key with the files of this cluster; or stop what runs there",
-                ));
-            }
-        }
-    }
-    Ok(unclear)
-}
-
-/// Checks a cluster that answers at the address of an old member. `apply` keeps names and peer URLs, so a cluster that
-/// has a member with the same name and URLs has replaced the old cluster. Any other cluster only reuses the address.
-async fn check_newer(client: &Client, member: &Peer, url: &str) -> Done {
-    let list = client.member_list(pb::MemberListRequest { linearizable: false }).await;
-    let is_same = |other: &pb::Member| other.name == member.name && other.peer_ur_ls == member.peer_urls;
-    if !list.is_ok_and(|list| list.members.iter().any(is_same)) {
-        return Ok(());
-    }
-    let name = judge::label(&member.name, &member.id);
-    Err(Failed::new(format!(
-        "{name} answers at {url} in a new cluster, perhaps made from that member's data"
-    ))
-    .next(format!(
-        "`--join {}` with an empty directory; or stop the new cluster, if this data is to replace it",
-        quoted(url)
-    )))
 }
 
 #[cfg(test)]

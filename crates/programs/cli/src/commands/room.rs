@@ -11,6 +11,7 @@ mod limits;
 
 use std::collections::BTreeMap;
 
+use advice::Advice;
 use bytes::Bytes;
 use client::{Client, Reason};
 use doctor::Seen;
@@ -18,12 +19,13 @@ use prost::encoding::encoded_len_varint;
 use proto::etcdserverpb::{self as pb, compare};
 use quota::{Breakdown, CHILDREN_MAX, Limit, Report, Scope, Target, Usage, prefix_range, stored_len};
 use routes::Route;
+use survey::{Answer, pages, quotas::rule_keys};
 
 use self::{
     database::Growth,
     limits::{Account, Accounts},
 };
-use super::{quota::rule_keys, space_pages, survey};
+
 use crate::{
     change::Goal,
     context::Context,
@@ -78,13 +80,13 @@ pub(crate) struct Verdict {
 #[derive(Debug, PartialEq, Eq)]
 struct Shortage {
     what: String,
-    cure: String,
+    cure: Advice,
 }
 
 impl<'a> Room<'a> {
     /// Reads the limits. What cannot be read is reported by [`Room::check`].
     pub(crate) async fn survey(context: &'a Context, client: &'a Client) -> Room<'a> {
-        let page = space_pages::first::<Report>(context, client, Route::Quotas.path(), rule_keys());
+        let page = context.page::<Report>(client, Route::Quotas.path(), rule_keys());
         let (page, stored, status) =
             tokio::join!(page, stored_limits(client), client.status(pb::StatusRequest {}));
         let mut not_checked = Vec::new();
@@ -143,7 +145,9 @@ impl<'a> Room<'a> {
         }
         verdict.not_checked = std::mem::take(&mut self.not_checked);
         let members = survey::members(self.client).await.unwrap_or_else(|failed| {
-            verdict.not_checked.push(format!("the room in the members' databases: {}", failed.what));
+            verdict
+                .not_checked
+                .push(format!("the room in the members' databases: {}", survey::describe(&failed)));
             Vec::new()
         });
         let quotas =
@@ -190,14 +194,18 @@ impl<'a> Room<'a> {
         let etcd = if worst.shortages.is_empty() {
             Vec::new()
         } else {
-            space_pages::without_pages(members, self.client).await
+            let answers =
+                pages::of_each::<Report>(members, &survey::logged_in(self.client), Route::Quotas).await;
+            let without_pages =
+                members.iter().zip(answers).filter(|(_, answer)| matches!(answer, Answer::Given(None)));
+            without_pages.map(|(member, _)| member.endpoint.clone()).collect()
         };
         self.growth.check(members, |member| etcd.contains(&member.endpoint), verdict);
     }
 
     async fn family(&self, parent: &[u8]) -> Done<Family> {
-        let path = space_pages::usage_path(parent, CHILDREN_MAX);
-        let page = space_pages::first(self.context, self.client, &path, count_of(parent)).await?;
+        let path = pages::usage_path(parent, CHILDREN_MAX);
+        let page = self.context.page(self.client, &path, count_of(parent)).await?;
         let Breakdown { children, omitted, is_partial, .. } =
             page.ok_or_else(|| Failed::new("no member reports its use"))?;
         let children = children.into_iter().map(|child| (child.name.0, child.usage)).collect();

@@ -6,17 +6,16 @@ mod table;
 use std::time::Duration;
 
 use backup::{Summary, Verdict};
-use client::Client;
+
 use doctor::{Finding, Kind, Layout, Quorum, label_of, states};
 use serde_json::json;
+use survey::{Held, Releases, Survey};
 
 pub(super) use self::table::table_of;
 use super::{
     backup::{answer, span},
     encryption::members as encrypted,
     placement,
-    releases::Releases,
-    survey::{self, Held, Survey},
 };
 use crate::{
     context::Context,
@@ -58,19 +57,6 @@ impl State {
             State::ReadOnly | State::Unavailable => Tone::Bad,
         }
     }
-}
-
-/// The error to report if no member answered a command because the quorum is lost, or because none serves yet.
-pub(crate) async fn no_quorum(context: &Context) -> Option<Failed> {
-    let brief = survey::roll::brief(&context.settings().ok()?);
-    let asked = async { survey::members(&Client::open(&brief).await.ok()?).await.ok() };
-    let (seen, waiting) = tokio::join!(asked, survey::of_waiting(&brief));
-    let Some(seen) = seen else {
-        let reason = waiting.first()?;
-        return Some(Failed::new(format!("{}: {}", reason.kind.id(), reason.title())).next(&reason.next));
-    };
-    let quorum = Quorum::of(&seen);
-    quorum.is_lost().then(|| Failed::new(quorum.problem()).next(quorum.remedy()))
 }
 
 fn state_of(survey: &Survey) -> State {
@@ -133,13 +119,14 @@ fn details(survey: &Survey) -> Vec<String> {
 }
 
 pub(crate) async fn status(context: Context) -> Done {
-    let survey = Survey::of(&context).await?;
+    let survey = context.survey().await?;
     let seen = &survey.seen;
     let events = events::ask(&context.settings()?, seen).await;
     let backup = doctor::backup_of(seen);
     let keys = encrypted::of_reports(seen);
     let releases = Releases::of_reports(seen);
-    let problems: Vec<&Finding> = survey.problems().collect();
+    let problems: Vec<Finding> =
+        survey.problems().map(|finding| context.addressed(finding.clone())).collect();
     if context.format == Format::Plain {
         let screen = Screen::of_stdout();
         output::say(format!(
@@ -155,7 +142,7 @@ pub(crate) async fn status(context: Context) -> Done {
         if !reasons.is_empty() {
             output::say(usertext::escape::controls(format!("{reasons}\n")))?;
         }
-        output::say(text_of(&problems, screen))?;
+        output::say(text_of(&problems, &context.cluster, screen))?;
         output::say(releases.text(seen))?;
         output::say(placement::text(Layout { seen }))?;
         if let Some(backup) = &backup {
@@ -186,11 +173,15 @@ pub(crate) async fn status(context: Context) -> Done {
 }
 
 /// The lines about problems. The backup has lines of its own.
-fn text_of(problems: &[&Finding], screen: Screen) -> String {
-    let lines = |finding: &&Finding| {
+fn text_of(problems: &[Finding], cluster: &advice::Cluster, screen: Screen) -> String {
+    let lines = |finding: &Finding| {
         let head = format!("{}: ", finding.kind.id());
         let title = format!("{} [{}]", finding.title(), finding.weight.name().to_uppercase());
-        format!("\n{}\n{}\n", screen.hang(&head, &title), screen.hang("  do: ", &finding.next))
+        format!(
+            "\n{}\n{}\n",
+            screen.hang(&head, &title),
+            screen.hang("  do: ", &finding.next.render(cluster))
+        )
     };
     problems.iter().filter(|finding| finding.kind != Kind::Backup).map(lines).collect()
 }
@@ -207,21 +198,19 @@ fn backup_line(backup: &Summary) -> String {
 
 #[cfg(test)]
 mod tests {
-    use doctor::{Alarm, AlarmKind, Id, Seen};
+    use doctor::{Alarm, AlarmKind, Id, Seen, samples::members};
 
-    use super::{
-        survey::samples::{members, surveyed},
-        *,
-    };
+    use super::*;
 
     fn line(seen: Vec<Seen>) -> String {
-        line_of(&surveyed(seen), Screen::NONE).replace('\u{b7}', "-")
+        let survey = Survey { found: doctor::ranked(doctor::of_cluster(&seen)), seen, ..Survey::default() };
+        line_of(&survey, Screen::NONE).replace('\u{b7}', "-")
     }
 
     #[test]
     fn verdicts() {
         for (shape, start) in [
-            ("uuu", "healthy - 3/3 members - can lose 1 - m1 leads - db 412 MB - revision 0"),
+            ("uuu", "healthy - 3/3 members - can lose 1 - m1 leads - db 0 B - revision 0"),
             ("uud", "degraded - 2/3 members - can lose 0 - m1 leads"),
             ("uuc", "degraded - 2/3 members - can lose 0 - m1 leads"),
             ("uu?", "unknown - 2/3 members - 1 not known - can lose 0"),

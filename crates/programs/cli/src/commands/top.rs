@@ -17,11 +17,12 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use client::{Client, Interrupt, Settings, prefix_end};
 use doctor::Seen;
 use serde_json::{Value, json};
+use survey::Survey;
 use tokio::{task::JoinSet, time::Instant};
 
 pub(crate) use self::view::ORDERS;
 use self::{keyboard::Keyboard, view::View};
-use super::{status, survey::Survey};
+use super::status;
 use crate::{
     context::Context,
     fail::{Done, Failed},
@@ -115,7 +116,7 @@ pub(crate) async fn run(context: Context) -> Done {
         });
         // Keys must also work during a refresh, which is slow if members are down.
         latest = loop {
-            draw(&latest, &view).inspect_err(|_| output::eprint_text(LEAVE))?;
+            draw(&context, &latest, &view).inspect_err(|_| output::eprint_text(LEAVE))?;
             tokio::select! {
                 () = interrupt.wait() => return output::say(LEAVE),
                 keys = keyboard.next() => if view.press(&keys).is_break() { return output::say(LEAVE) },
@@ -129,10 +130,12 @@ pub(crate) async fn run(context: Context) -> Done {
 type Looked = (Vec<Seen>, String, Busy);
 
 /// Fills the terminal. An error is shown too, since the cluster may recover.
-fn draw(latest: &Done<Looked>, view: &View) -> Done {
+fn draw(context: &Context, latest: &Done<Looked>, view: &View) -> Done {
     let height = rustix::termios::tcgetwinsize(io::stdout()).ok().map(|size| usize::from(size.ws_row));
     let room = height.filter(|rows| *rows > 0).unwrap_or(24) - 1;
-    let text = latest.as_ref().map_or_else(Failed::text, |looked| frame(looked, view, room));
+    let text = latest
+        .as_ref()
+        .map_or_else(|failed| failed.render(&context.cluster), |looked| frame(looked, view, room));
     let lines: String = text.lines().take(room).flat_map(|line| [line, "\x1b[K\n"]).collect();
     output::say(format!("\x1b[H{lines}{}\x1b[J", view.footer()))
 }
@@ -192,7 +195,7 @@ async fn look(context: &Context, before: &mut Before) -> Done<Looked> {
     };
     let survey = Survey::take(&settings, context.flags.get(flag::HTTP_ENDPOINTS)).await?;
     if survey.is_blind() {
-        return Err(survey.failure());
+        return Err(Failed::of_survey(&survey));
     }
     let seen = &survey.seen;
     let mut asked = JoinSet::new();

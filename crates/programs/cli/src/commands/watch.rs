@@ -1,5 +1,6 @@
 //! `watch`: prints changes of keys.
 
+use advice::{advice, mainstay};
 use client::Watches;
 use proto::{etcdserverpb as pb, mvccpb::event::EventType};
 use serde_json::json;
@@ -61,8 +62,10 @@ pub(crate) async fn run(context: Context) -> Done {
                 0 => format!("the server has canceled the watch: {}", reply.cancel_reason),
                 revision => format!("changes before revision {revision} have been compacted"),
             };
-            return Err(Failed::new(what)
-                .next("read the keys with `mainstay get --prefix PREFIX`, then watch with --rev from the next revision on"));
+            return Err(Failed::new(what).next(advice!(
+                "read the keys with `{}`, then watch with --rev from the next revision on",
+                mainstay!("get --prefix PREFIX")
+            )));
         }
     }
 }

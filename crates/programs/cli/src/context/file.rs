@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use advice::{advice, mainstay};
 use cmdline::value_of;
 
 use crate::{
@@ -109,9 +110,9 @@ pub(crate) fn named<'a>(list: &'a List, name: &str) -> Done<&'a Entry> {
     list.find(name).ok_or_else(|| {
         let names: Vec<&str> = list.entries.iter().map(|entry| entry.name.as_str()).collect();
         let next = match names.len() {
-            0 => "mainstay context add NAME --endpoints HOST".to_owned(),
-            1..=10 => format!("one of {}", names.join(", ")),
-            _ => "mainstay context list".to_owned(),
+            0 => mainstay!("context add NAME --endpoints HOST").into(),
+            1..=10 => advice!("one of {}", names.join(", ")),
+            _ => mainstay!("context list").into(),
         };
         Failed::misused(format!("there is no context {name:?}")).next(next)
     })

@@ -1,6 +1,7 @@
 //! `backup show` and `backup verify`. Also has the code that all commands use to print whether a backup can be
 //! restored.
 
+use advice::{advice, mainstay};
 use backup::{
     Archive, Cause, Coverage, Depth, Fork, Gap, Inspection, Inspector, Summary, Target, Time, Verdict,
 };
@@ -161,8 +162,9 @@ pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
     }
     let to = quoted(location(context)?);
     if let Some(fork) = coverage.forks.first() {
-        return Err(Failed::new(fork.text()).next(format!(
-            "`mainstay backup prune --to {to} --accept-loss` lists the histories, and keeps the one that --side names"
+        return Err(Failed::new(fork.text()).next(advice!(
+            "`{}` lists the histories, and keeps the one that --side names",
+            mainstay!("backup prune --to {to} --accept-loss")
         )));
     }
     if coverage.damaged.is_empty() && !coverage.unreadable.is_empty() {
@@ -195,8 +197,9 @@ pub(super) fn check_intact(context: &Context, coverage: &Coverage) -> Done {
         .next(
             "put the missing files back, or take a full backup at once; a running writer does that by itself",
         ),
-        Some(_) => Failed::new(format!("not all of the backup can be restored: {counts}")).next(format!(
-            "put the files back, or accept the loss: `mainstay backup prune --to {to} --accept-loss`"
+        Some(_) => Failed::new(format!("not all of the backup can be restored: {counts}")).next(advice!(
+            "put the files back, or accept the loss: `{}`",
+            mainstay!("backup prune --to {to} --accept-loss")
         )),
     })
 }

@@ -7,11 +7,11 @@ use cmdline::words;
 use proto::etcdserverpb as pb;
 use routes::Route;
 use serde::Deserialize;
+use survey::logged_in;
 use tokio::task::JoinSet;
 
 use super::target;
 use crate::{
-    commands::space_pages::logged_in,
     context::Context,
     fail::{Done, Failed},
     flag, output,
@@ -63,7 +63,7 @@ pub(in crate::commands) async fn optional(context: &Context) -> Option<Context> 
     }
     let found = find(context).await;
     if let Err(Missing::Unusable(failed)) = &found {
-        warn_unused(failed);
+        warn_unused(context, failed);
     }
     found.ok()
 }
@@ -83,8 +83,8 @@ pub(in crate::commands) async fn if_compacted(context: Context, key: &[u8], revi
     }
 }
 
-pub(in crate::commands) fn warn_unused(failed: &Failed) {
-    output::eprint_text(&failed.text().replacen(
+pub(in crate::commands) fn warn_unused(context: &Context, failed: &Failed) {
+    output::eprint_text(&failed.render(&context.cluster).replacen(
         "Error: ",
         "Warning: only the cluster's history is read: ",
         1,
@@ -125,11 +125,7 @@ async fn find(context: &Context) -> Result<Context, Missing> {
     let kept = ask(&client).await.map_err(Missing::Unknown)?;
     checked(context, &kept).map_err(|failed| {
         let what = format!("the members back up to {}, but {}", kept.target, failed.what);
-        Missing::Unusable(Failed::misused(what).next(if failed.next.is_empty() {
-            NAME_IT
-        } else {
-            &failed.next
-        }))
+        Missing::Unusable(Failed::misused(what).next(failed.next.or(NAME_IT)))
     })
 }
 

@@ -6,6 +6,7 @@ mod moment;
 #[cfg(feature = "kubernetes")]
 mod namespace;
 
+use advice::{advice, mainstay};
 use backup::undo::{Action, Change, Changes, Outcome, Progress as Step, Undo};
 use client::{Client, Interrupt, Reason};
 use cmdline::words;
@@ -305,9 +306,9 @@ async fn room(context: &Context, client: &Client, changes: &Changes) -> Done<Ver
 /// Asks, if there is room. A dry run shows its summary in any case, and then fails as the real one would.
 async fn ask(context: &Context, client: &Client, plan: Plan, room: &Verdict) -> Done<Option<Goal>> {
     if room.fits().is_err() && !context.flags.changed(flag::FROM) {
-        output::eprint_text(&context.advice(
+        context.tell(advice!(
             "Warning: do not compact to make room: that removes the history from which these keys come. If you must, first run \
-             `mainstay etcdctl snapshot save FILE`, and undo with --from FILE --other-cluster and a revision\n",
+             `{}`, and undo with --from FILE --other-cluster and a revision\n", mainstay!("etcdctl snapshot save FILE")
         ));
     }
     if !context.flags.get(flag::DRY_RUN) {

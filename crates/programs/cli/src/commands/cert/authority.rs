@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use advice::{advice, mainstay};
 use config::certs_dir::{AUTHORITY, MEMBERS};
 use crypto::rand::{SecureRandom, SystemRandom};
 use rcgen::{
@@ -130,7 +131,7 @@ impl Authority {
         let pair = folder.pair(name)?;
         if !pair.certificate.exists() {
             return Err(Failed::new(format!("there is no authority in {folder}"))
-                .next("`mainstay cert init` creates one; --dir selects another directory"));
+                .next(advice!("`{}` creates one; --dir selects another directory", mainstay!("cert init"))));
         }
         // This also detects a key that belongs to another certificate.
         tls::identity(&pair.certificate, &pair.key).map_err(|error| Failed::new(error.to_string()))?;
@@ -193,7 +194,7 @@ impl Authority {
     ) -> Done<Certificate> {
         if self.ends <= super::now() {
             return Err(Failed::new("the authority has expired, and its new certificates would be invalid")
-                .next("`mainstay cert renew ca`"));
+                .next(advice!("`{}`", mainstay!("cert renew ca"))));
         }
         let mut params = params(hosts, ends.min(self.ends))?;
         params.distinguished_name = name;

@@ -9,6 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use advice::{advice, mainstay};
 use config::certs_dir::AUTHORITY;
 use rcgen::KeyPair;
 use rustls_pki_types::PrivateKeyDer;
@@ -94,7 +95,7 @@ impl Folder {
             Ok(names)
         } else {
             Err(Failed::new(format!("there are no certificates in {self}"))
-                .next("--dir selects another directory; `mainstay cert init` creates a CA"))
+                .next(advice!("--dir selects another directory; `{}` creates a CA", mainstay!("cert init"))))
         }
     }
 
@@ -208,8 +209,12 @@ impl Folder {
             && let Some(path) =
                 [&pair.certificate, &pair.key].into_iter().find(|path| path.symlink_metadata().is_ok())
         {
-            return Err(Failed::new(format!("{} exists, and was left as it is", path.display()))
-                .next("`mainstay cert renew` extends its validity; --overwrite replaces it with a new key"));
+            return Err(Failed::new(format!("{} exists, and was left as it is", path.display())).next(
+                advice!(
+                    "`{}` extends its validity; --overwrite replaces it with a new key",
+                    mainstay!("cert renew")
+                ),
+            ));
         }
         put(&pair.key, key, SECRET)?;
         put(&pair.certificate, certificate, PUBLIC)

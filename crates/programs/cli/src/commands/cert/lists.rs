@@ -1,5 +1,6 @@
 //! The revocation lists of the directory and of the cluster.
 
+use advice::{advice, mainstay};
 use bytes::Bytes;
 use client::Client;
 use keyspace::Own;
@@ -23,7 +24,8 @@ pub(super) fn of_folder(folder: &Folder) -> Done<Entries> {
     let mut entries = Entries::new();
     if folder.revocations().exists() {
         let lists = tls::revocations(&folder.revocations()).map_err(|error| {
-            Failed::new(error.to_string()).next("remove that file; `mainstay cert sync` writes it again")
+            Failed::new(error.to_string())
+                .next(advice!("remove that file; `{}` writes it again", mainstay!("cert sync")))
         })?;
         entries.extend(
             lists.iter().filter_map(|list| List::verify(list, &authorities)).flat_map(|list| list.entries),

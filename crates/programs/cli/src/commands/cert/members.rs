@@ -1,20 +1,19 @@
 //! Asks each member what it trusts.
 
 use client::{Client, Settings};
-use doctor::trust::TrustReport;
-use proto::etcdserverpb as pb;
+use doctor::{Cause, Seen, trust::TrustReport};
 use routes::Route;
-use tokio::task::JoinSet;
+use survey::pages;
 
 use super::probe::Probe;
-use crate::{commands::space_pages, fail::Done, output::shown};
+use crate::fail::Done;
 
 /// A member that has been started at least once.
 pub(super) struct Member {
     pub(super) id: u64,
     pub(super) name: String,
     pub(super) answer: Answer,
-    endpoint: String,
+    seen: Seen,
     settings: Settings,
 }
 
@@ -22,38 +21,41 @@ pub(super) enum Answer {
     Report(Box<TrustReport>),
     /// It runs etcd or release 1.0, so only handshakes show what it trusts.
     NoReport(Probe),
-    /// It does not answer, for this reason.
+    /// It is down, or cannot be asked, for this reason.
     Silent(String),
+}
+
+impl Answer {
+    fn of(page: survey::Answer<Option<Box<TrustReport>>>, seen: &Seen, settings: &Settings) -> Answer {
+        match page {
+            survey::Answer::Given(Some(report)) => Answer::Report(report),
+            survey::Answer::Given(None) => {
+                Answer::NoReport(Probe { address: seen.endpoint.clone(), timeout: settings.dial_timeout })
+            }
+            survey::Answer::Down(why) | survey::Answer::Unknown(why) => Answer::Silent(why),
+        }
+    }
 }
 
 /// The members, in the order of their names.
 pub(super) async fn ask(client: &Client) -> Done<Vec<Member>> {
-    let mut asked = JoinSet::new();
-    for member in client.member_list(pb::MemberListRequest { linearizable: false }).await?.members {
-        // A member serves no client before it has published its addresses.
-        let Some(endpoint) = member.client_ur_ls.into_iter().next() else { continue };
-        let settings = space_pages::logged_in(client);
-        asked.spawn(async move {
-            let answer = answer(&endpoint, &settings).await;
-            Member { id: member.id, name: member.name, answer, endpoint, settings }
-        });
-    }
-    let mut members = asked.join_all().await;
-    members.sort_by_key(Member::label);
-    Ok(members)
-}
-
-async fn answer(endpoint: &str, settings: &Settings) -> Answer {
-    match space_pages::at(endpoint, settings, Route::Trust.path()).await {
-        Ok(Some(report)) => Answer::Report(report),
-        Ok(None) => Answer::NoReport(Probe { address: endpoint.to_owned(), timeout: settings.dial_timeout }),
-        Err(failed) => Answer::Silent(failed.what),
-    }
+    let mut seen = survey::members(client).await?;
+    seen.retain(|one| one.cause() != Some(Cause::NotStarted));
+    let settings = survey::logged_in(client);
+    let pages = pages::of_each(&seen, &settings, Route::Trust).await;
+    let member = |(seen, page): (Seen, _)| Member {
+        id: seen.id,
+        name: seen.name.clone(),
+        answer: Answer::of(page, &seen, &settings),
+        seen,
+        settings: settings.clone(),
+    };
+    Ok(seen.into_iter().zip(pages).map(member).collect())
 }
 
 impl Member {
     pub(super) fn label(&self) -> String {
-        shown(self.name.as_bytes())
+        self.seen.label()
     }
 
     pub(super) fn report(&self) -> Option<&TrustReport> {
@@ -64,6 +66,7 @@ impl Member {
     }
 
     pub(super) async fn ask_again(&mut self) {
-        self.answer = answer(&self.endpoint, &self.settings).await;
+        let page = pages::of_member(&self.seen, &self.settings, Route::Trust.path()).await;
+        self.answer = Answer::of(page, &self.seen, &self.settings);
     }
 }

@@ -1,8 +1,10 @@
 //! `cert renew`: signs certificates again, with the same keys and names.
 
+use advice::{advice, mainstay};
+
 use super::{
-    AUTHORITY, DAY, DAYS_MAX, HEADS, authority::Authority, date, dir_flag, end, facts::Facts, folder,
-    folder::Folder, ledger, lists, now, row, warn_of_old_export,
+    AUTHORITY, DAY, DAYS_MAX, HEADS, authority::Authority, date, end, facts::Facts, folder, folder::Folder,
+    ledger, lists, now, row, warn_of_old_export,
 };
 use crate::{
     change::Goal,
@@ -49,7 +51,7 @@ pub(crate) async fn run(context: Context) -> Done {
                     path.display(),
                     date(facts.ends)
                 ),
-                format!("`mainstay cert renew ca --days 3650{}`, then the same command", dir_flag(&context)),
+                advice!("`{}`, then the same command", mainstay!("cert renew ca --days 3650")),
             );
         }
     }

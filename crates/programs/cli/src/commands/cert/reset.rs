@@ -6,6 +6,7 @@ use std::{
     path::PathBuf,
 };
 
+use advice::{advice, mainstay};
 use cmdline::words;
 use doctor::trust::KeptRevocations;
 use keyspace::Own;
@@ -47,13 +48,18 @@ pub(crate) async fn run(context: Context) -> Done {
     let reset = KeptRevocations { ignored: &kept.ignored | &kept.applied, ..KeptRevocations::default() };
     put(&path, json!(reset).to_string(), SECRET)?;
     let lists = reset.ignored.len();
-    let plain = format!(
+    let plain = advice!(
         "the member ignores {}\n\
          next:  reset the other members, and start them. Where ca.key is, remove ca.crl, and take the certificates that shall work out of the folder `revoked`.\n       \
-         Then run `mainstay del --prefix {}`, and `mainstay cert sync` to revoke the rest again\n",
+         Then run `{}`, and `{}` to revoke the rest again\n",
         count(lists as i64, "revocation list"),
-        Own::Revocation.prefix()
+        mainstay!("del --prefix {}", Own::Revocation.prefix()),
+        mainstay!("cert sync")
     );
-    output::one(context.format, Row::new([("ignored_lists", json!(lists))], vec![lists.to_string()]), plain)?;
+    output::one(
+        context.format,
+        Row::new([("ignored_lists", json!(lists))], vec![lists.to_string()]),
+        context.suggest(plain),
+    )?;
     goal.reached()
 }

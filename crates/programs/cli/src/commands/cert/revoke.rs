@@ -5,6 +5,7 @@ mod selection;
 
 use std::collections::BTreeMap;
 
+use advice::{Advice, advice, mainstay};
 use tls::{
     issued::serial,
     revocation::{Entries, List},
@@ -15,7 +16,6 @@ use self::{cluster::Cluster, selection::Selection};
 use super::{
     HEADS,
     authority::Authority,
-    dir_flag,
     facts::Facts,
     folder,
     folder::Folder,
@@ -84,8 +84,7 @@ async fn run(context: &Context, has_cluster: bool) -> Done {
 fn unchanged(failed: Failed) -> Failed {
     let what = format!("{}; nothing was changed", failed.what);
     let offline = "with --offline, only ca.crl is written, which you then copy to the members";
-    let next =
-        if failed.next.is_empty() { offline.to_owned() } else { format!("{}; {offline}", failed.next) };
+    let next = Advice::join([failed.next, offline.into()], "; ");
     Failed::new(what).next(next)
 }
 
@@ -126,10 +125,10 @@ fn conclude(context: &Context, folder: &Folder, list: &List, cluster: Option<&Cl
     let text = match cluster {
         _ if list.entries.is_empty() => format!("nothing is revoked; {file} is an empty list\n"),
         Some(cluster) => cluster.conclusion(),
-        None => format!(
-            "next:  copy {file} into the --certs-dir of each member, or run `mainstay cert sync --endpoints HOST{}`. Until then, these certificates still work\n",
-            dir_flag(context)
-        ),
+        None => {
+            let endpoints = if context.flags.changed(flag::ENDPOINTS) { "" } else { " --endpoints HOST" };
+            context.suggest(advice!("next:  copy {file} into the --certs-dir of each member, or run `{}`. Until then, these certificates still work\n", mainstay!("cert sync{endpoints}")))
+        }
     };
     if context.format == Format::Plain {
         return output::say(text);

@@ -1,5 +1,6 @@
 //! `cert user --role`: adds the user to the cluster, with exactly these roles.
 
+use advice::{advice, mainstay};
 use client::{Client, Reason};
 use proto::{authpb::UserAddOptions, etcdserverpb as pb};
 
@@ -72,9 +73,10 @@ async fn check_roles(client: &Client, roles: &[String]) -> Done {
     let known = client.role_list(pb::AuthRoleListRequest {}).await?.roles;
     match roles.iter().find(|role| *role != ROOT && !known.contains(role)) {
         None => Ok(()),
-        Some(missing) => Err(Failed::new(format!("the role {missing:?} does not exist")).next(format!(
-            "`mainstay etcdctl role list` shows the roles; `mainstay etcdctl role add {}` adds it",
-            quoted(missing)
+        Some(missing) => Err(Failed::new(format!("the role {missing:?} does not exist")).next(advice!(
+            "`{}` shows the roles; `{}` adds it",
+            mainstay!("etcdctl role list"),
+            mainstay!("etcdctl role add {}", quoted(missing))
         ))),
     }
 }

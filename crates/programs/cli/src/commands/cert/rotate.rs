@@ -7,6 +7,7 @@ mod evidence;
 
 use std::collections::BTreeSet;
 
+use advice::{Advice, advice, mainstay};
 use client::Client;
 use tls::{
     issued::{has_same_key, has_signed, key_id},
@@ -21,7 +22,7 @@ use super::{
     folder::Folder,
     ledger::{self, Issued},
     lists::{self, Stored},
-    now, read_back, row, sync_command,
+    now, read_back, row,
 };
 use crate::{
     change::Goal,
@@ -47,8 +48,10 @@ fn new_authority(folder: &Folder) -> Done<Option<Vec<u8>>> {
 }
 
 fn begun(folder: &Folder) -> Done<Vec<u8>> {
-    let none =
-        || Failed::new(format!("no rotation has begun in {folder}")).next("`mainstay cert rotate-ca trust`");
+    let none = || {
+        Failed::new(format!("no rotation has begun in {folder}"))
+            .next(advice!("`{}`", mainstay!("cert rotate-ca trust")))
+    };
     new_authority(folder)?.ok_or_else(none)
 }
 
@@ -107,7 +110,7 @@ async fn check_revocations(context: &Context, client: &Client, authority: &Autho
     for name in revoked.iter().map(|one| &one.name).collect::<BTreeSet<_>>() {
         goal.left(
             format!("only the old authority has revoked {name}, whose new certificate works once that is not trusted"),
-            format!("{}, then the same command", sync_command(context)),
+            advice!("`{}`, then the same command", mainstay!("cert sync")),
         );
     }
 }
@@ -124,7 +127,7 @@ pub(crate) async fn trust(context: Context) -> Done {
     let folder = folder(&context);
     if has_issued(&folder)? {
         return Err(Failed::new("the new authority has signed the certificates already")
-            .next("`mainstay cert rotate-ca finish`"));
+            .next(advice!("`{}`", mainstay!("cert rotate-ca finish"))));
     }
     // Fails in a directory that lacks the authority's key, such as a member's.
     Authority::open(&folder)?;
@@ -145,7 +148,10 @@ pub(crate) async fn trust(context: Context) -> Done {
     report(
         &context,
         rows,
-        "copy ca.crt to all members and clients. Restart those written in Go, such as kube-apiserver and etcd: they read it only at their start.\n       Then run `mainstay cert rotate-ca issue`",
+        advice!(
+            "copy ca.crt to all members and clients. Restart those written in Go, such as kube-apiserver and etcd: they read it only at their start.\n       Then run `{}`",
+            mainstay!("cert rotate-ca issue")
+        ),
     )
 }
 
@@ -176,14 +182,10 @@ pub(crate) async fn issue(context: Context) -> Done {
                 rows.push(row(&path, &folder.facts(&path)?));
             }
             Err(failed) => {
-                let how = if failed.next.is_empty() {
-                    "put its key into the directory, or remove its certificate"
-                } else {
-                    &failed.next
-                };
+                let how = failed.next.or("put its key into the directory, or remove its certificate");
                 goal.left(
                     format!("{name} still has its old certificate: {}", failed.what),
-                    format!("{how}; then the same command"),
+                    advice!("{}; then the same command", how),
                 );
             }
         }
@@ -193,7 +195,10 @@ pub(crate) async fn issue(context: Context) -> Done {
     report(
         &context,
         rows,
-        "copy each certificate to its member or client. Restart the clients that stay connected, such as kube-apiserver.\n       Then run `mainstay cert rotate-ca finish`",
+        advice!(
+            "copy each certificate to its member or client. Restart the clients that stay connected, such as kube-apiserver.\n       Then run `{}`",
+            mainstay!("cert rotate-ca finish")
+        ),
     )?;
     goal.reached()
 }
@@ -218,7 +223,7 @@ pub(crate) async fn finish(context: Context) -> Done {
     let new = begun(&folder)?;
     if !has_issued(&folder)? {
         return Err(Failed::new("the new authority has not signed the certificates yet")
-            .next("`mainstay cert rotate-ca issue`"));
+            .next(advice!("`{}`", mainstay!("cert rotate-ca issue"))));
     }
     let next = folder.below(NEXT);
     let previous = next.certificate(&next.certificate_of(PREVIOUS))?;
@@ -229,7 +234,10 @@ pub(crate) async fn finish(context: Context) -> Done {
     if !context.flags.get(flag::YES) {
         evidence.check_clients(&new, &previous);
         for name in signed_by(&folder, &previous)? {
-            let how = "`mainstay cert rotate-ca issue`; --yes continues without these certificates";
+            let how = advice!(
+                "`{}`; --yes continues without these certificates",
+                mainstay!("cert rotate-ca issue")
+            );
             evidence.goal.left(format!("{name} has no certificate of the new authority"), how);
         }
     }
@@ -243,7 +251,10 @@ pub(crate) async fn finish(context: Context) -> Done {
     report(
         &context,
         rows,
-        "copy ca.crt to all members and clients; until then they trust the old authority.\n       Then run `mainstay cert rotate-ca finish` again, which checks the members",
+        advice!(
+            "copy ca.crt to all members and clients; until then they trust the old authority.\n       Then run `{}` again, which checks the members",
+            mainstay!("cert rotate-ca finish")
+        ),
     )
 }
 
@@ -276,7 +287,11 @@ fn unchanged_unless(ready: Goal) -> Done {
     })
 }
 
-fn report(context: &Context, rows: Vec<Row>, next: &str) -> Done {
+fn report(context: &Context, rows: Vec<Row>, next: Advice) -> Done {
     output::rows(context.format, HEADS, rows)?;
-    if context.format == Format::Plain { output::say(format!("next:  {next}\n")) } else { Ok(()) }
+    if context.format == Format::Plain {
+        output::say(context.suggest(advice!("next:  {}\n", next)))
+    } else {
+        Ok(())
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use advice::{Advice, advice, mainstay};
 use client::{Client, Reason, Settings};
 use keysource::{KeyReport, Report};
 use proto::etcdserverpb as pb;
@@ -58,17 +59,20 @@ pub(crate) async fn run(context: Context) -> Done {
 }
 
 /// What a member with this report lacks, and the cure. `before` is the number of its earlier data key.
-fn left(key: Option<&KeyReport>, before: u32, waits: bool) -> Option<(&'static str, &'static str)> {
+fn left(key: Option<&KeyReport>, before: u32, waits: bool) -> Option<(&'static str, Advice)> {
     const AGAIN: &str = "the same command for these members, once the problems above are fixed";
     let Some(key) = key.filter(|key| key.data_key > before) else {
-        return Some(("its rotation is not confirmed", AGAIN));
+        return Some(("its rotation is not confirmed", AGAIN.into()));
     };
     if key.problem.is_some() {
-        return Some(("it has a new data key, but its key source fails", AGAIN));
+        return Some(("it has a new data key, but its key source fails", AGAIN.into()));
     }
     (waits && key.rotation_percent.is_some()).then_some((
         "it still needs its old data key, because the cluster has no quorum",
-        "start the members that are down; the rotation then finishes, as `mainstay encryption status` shows",
+        advice!(
+            "start the members that are down; the rotation then finishes, as `{}` shows",
+            mainstay!("encryption status")
+        ),
     ))
 }
 
@@ -77,7 +81,7 @@ fn chosen(context: &Context, mut members: Vec<Member>) -> Done<Vec<Member>> {
     let is_named = |member: &Member, name: &String| [&member.name, &member.id].contains(&name);
     if let Some(name) = context.args.iter().find(|name| !members.iter().any(|member| is_named(member, name)))
     {
-        return Err(Failed::new(format!("there is no member {name:?}")).next("mainstay encryption status"));
+        return Err(Failed::new(format!("there is no member {name:?}")).next(mainstay!("encryption status")));
     }
     if !context.args.is_empty() {
         members.retain(|member| context.args.iter().any(|name| is_named(member, name)));
@@ -86,7 +90,7 @@ fn chosen(context: &Context, mut members: Vec<Member>) -> Done<Vec<Member>> {
     let (members, clear): (Vec<_>, Vec<_>) =
         members.into_iter().partition(|member| member.report.is_err() || member.key().is_some());
     if members.is_empty() {
-        return Err(Failed::new("no member is encrypted").next("mainstay encryption enable --help"));
+        return Err(Failed::new("no member is encrypted").next(mainstay!("encryption enable --help")));
     }
     for member in clear {
         output::eprint_text(&format!(

@@ -2,13 +2,14 @@
 
 use std::{path::Path, time::Duration};
 
+use advice::{advice, mainstay};
 use backup::{Access, Target};
 use client::{Settings, Tls};
 
 use super::backups::Backups;
 use crate::{
     clusters::{Entry, List},
-    context::{certify, password},
+    context::{certify, cluster_of_entry, password},
     fail::{Done, Failed},
 };
 
@@ -20,6 +21,8 @@ const BACKUP_AGE_MAX: Duration = Duration::from_secs(26 * 3600);
 pub(super) struct Cluster {
     pub(super) name: String,
     pub(super) settings: Settings,
+    /// What leads suggested commands to it.
+    pub(super) address: advice::Cluster,
     /// As the flag.
     pub(super) http_endpoints: String,
     pub(super) backup: Option<Backups>,
@@ -27,26 +30,28 @@ pub(super) struct Cluster {
     pub(super) backup_age_max: Duration,
 }
 
-/// Reads the file.
+/// Reads the file, which `has_contexts` if it is that of the user's contexts.
 ///
 /// # Errors
 /// If it cannot be read, or is invalid. The error names the cluster and the reason.
-pub(super) fn read(path: &Path, timeout: Duration) -> Done<Vec<Cluster>> {
-    List::read(path).and_then(|list| clusters(list, timeout)).map_err(|why| {
-        Failed::misused(format!("{}: {why}", path.display())).next("`mainstay help fleet` shows an example")
+pub(super) fn read(path: &Path, timeout: Duration, has_contexts: bool) -> Done<Vec<Cluster>> {
+    List::read(path).and_then(|list| clusters(list, timeout, has_contexts)).map_err(|why| {
+        Failed::misused(format!("{}: {why}", path.display()))
+            .next(advice!("`{}` shows an example", mainstay!("help fleet")))
     })
 }
 
-fn clusters(list: List, timeout: Duration) -> Result<Vec<Cluster>, String> {
+fn clusters(list: List, timeout: Duration, has_contexts: bool) -> Result<Vec<Cluster>, String> {
     if list.entries.is_empty() {
         return Err("it has no list `clusters`".into());
     }
-    let open =
-        |entry: &Entry| cluster(entry, timeout).map_err(|why| format!("cluster {:?}: {why}", entry.name));
+    let open = |entry: &Entry| {
+        cluster(entry, timeout, has_contexts).map_err(|why| format!("cluster {:?}: {why}", entry.name))
+    };
     list.entries.iter().map(open).collect()
 }
 
-fn cluster(entry: &Entry, timeout: Duration) -> Result<Cluster, String> {
+fn cluster(entry: &Entry, timeout: Duration, is_context: bool) -> Result<Cluster, String> {
     let mut tls = Tls {
         ca: entry.cacert.clone(),
         cert: entry.cert.clone(),
@@ -80,6 +85,7 @@ fn cluster(entry: &Entry, timeout: Duration) -> Result<Cluster, String> {
     Ok(Cluster {
         http_endpoints: entry.http_endpoints.join(","),
         name: entry.name.clone(),
+        address: cluster_of_entry(entry, is_context),
         settings,
         backup: target.map(|target| Backups::new(target, entry.backup_age)),
         backup_age_max: entry.backup_age.unwrap_or(BACKUP_AGE_MAX),
@@ -97,7 +103,7 @@ mod tests {
     }
 
     fn of_text(text: &str) -> Result<Vec<Cluster>, String> {
-        clusters(List::parse(text.as_bytes(), Path::new("/etc/fleet"))?, Duration::from_secs(1))
+        clusters(List::parse(text.as_bytes(), Path::new("/etc/fleet"))?, Duration::from_secs(1), false)
     }
 
     #[test]

@@ -5,14 +5,16 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use advice::{advice, mainstay};
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
 use doctor::{Finding, Kind, Quorum, Seen, Weight, states};
 use serde_json::{Value, json};
+use survey::Releases;
 
 use super::{Report, Target, backups::Found, file::Cluster, look::Look};
 use crate::{
-    commands::{cert::DAY, releases::Releases},
+    commands::cert::DAY,
     output::{count, size},
 };
 
@@ -65,7 +67,7 @@ impl Trouble {
         Trouble { health: Health::Amber, ..Trouble::red(kind, what, next) }
     }
 
-    fn of(finding: &Finding) -> Trouble {
+    fn of(finding: &Finding, cluster: &Cluster) -> Trouble {
         // The cluster as a whole works without one member.
         let is_of_one = matches!(finding.kind, Kind::MemberDown | Kind::NoLeader);
         let health = if finding.weight == Weight::Fail && !is_of_one { Health::Red } else { Health::Amber };
@@ -73,7 +75,7 @@ impl Trouble {
             Kind::DatabaseFull => "the database is full: writes are refused".to_owned(),
             _ => finding.title(),
         };
-        Trouble { health, ..Trouble::red(finding.kind, what, &finding.next) }
+        Trouble { health, ..Trouble::red(finding.kind, what, finding.next.render(&cluster.address)) }
     }
 
     /// The problem with its error.
@@ -96,7 +98,7 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
         troubles.push(Trouble::red(Kind::NoQuorum, format!("no member answers: {}", failed.what), next));
     }
     let state = if look.survey.is_blind() { "state unknown".to_owned() } else { summary(seen) };
-    down(seen, &mut troubles);
+    down(seen, cluster, &mut troubles);
     unsafe_releases(seen, &mut troubles);
     certificates(&look.certificates, now, &mut troubles);
     let backup = backup(look, &mut troubles);
@@ -110,7 +112,11 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
             || look.survey.problems().any(|other| other.kind != kind && other.kind.covers(kind))
     };
     troubles.extend(
-        look.survey.problems().chain(lagging).filter(|finding| !is_said(finding.kind)).map(Trouble::of),
+        look.survey
+            .problems()
+            .chain(lagging)
+            .filter(|finding| !is_said(finding.kind))
+            .map(|finding| Trouble::of(finding, cluster)),
     );
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.health));
     let releases = Releases::of_reports(seen).distinct();
@@ -123,7 +129,7 @@ fn summary(seen: &[Seen]) -> String {
 }
 
 /// One line for all voters that are down.
-fn down(seen: &[Seen], troubles: &mut Vec<Trouble>) {
+fn down(seen: &[Seen], cluster: &Cluster, troubles: &mut Vec<Trouble>) {
     let quorum = Quorum::of(seen);
     let down: Vec<String> = seen
         .iter()
@@ -140,7 +146,7 @@ fn down(seen: &[Seen], troubles: &mut Vec<Trouble>) {
     let (noun, verb) = if down.len() == 1 { ("member", "does") } else { ("members", "do") };
     troubles.push(Trouble::amber(Kind::MemberDown,
         format!("{noun} {} {verb} not answer: {what}", down.join(", ")),
-        "check its machine and its network, read its log, and start it again. If its machine is lost, run `mainstay member remove NAME` and join a new member",
+        advice!("check its machine and its network, read its log, and start it again. If its machine is lost, run `{}` and join a new member", mainstay!("member remove NAME")).render(&cluster.address),
     ));
 }
 
@@ -212,19 +218,23 @@ fn snapshots(
     now: i64,
     troubles: &mut Vec<Trouble>,
 ) {
-    const NEXT: &str = "check `backup` in the file of clusters, and the program that writes there; \
-                        `mainstay backup --help` shows how to keep a backup of every change";
+    let next = advice!(
+        "check `backup` in the file of clusters, and the program that writes there; \
+                        `{}` shows how to keep a backup of every change",
+        mainstay!("backup --help")
+    )
+    .render(&cluster.address);
     match newest {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            troubles.push(Trouble::amber(Kind::Backup, format!("its backups cannot be read: {error}"), NEXT));
+            troubles.push(Trouble::amber(Kind::Backup, format!("its backups cannot be read: {error}"), next));
         }
-        Ok(None) | Err(_) => troubles.push(Trouble::red(Kind::Backup, "there is no backup", NEXT)),
+        Ok(None) | Err(_) => troubles.push(Trouble::red(Kind::Backup, "there is no backup", next)),
         Ok(Some(at)) => {
             let at = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as i64;
             let age = Duration::from_secs(u64::try_from(now - at).unwrap_or(0));
             if age > cluster.backup_age_max {
                 troubles
-                    .push(Trouble::amber(Kind::Backup, "the newest backup is too old", NEXT).since(at, now));
+                    .push(Trouble::amber(Kind::Backup, "the newest backup is too old", next).since(at, now));
             }
         }
     }
@@ -256,14 +266,16 @@ fn targets(cluster: &Cluster, look: &Look) -> Vec<Target> {
 
 #[cfg(test)]
 mod tests {
+    use doctor::samples;
+
     use super::*;
-    use crate::commands::survey::samples;
 
     /// Evaluates the cluster at a time 100 days after the start of 1970.
     fn judged(change: impl FnOnce(&mut Look, &mut Vec<Seen>)) -> Vec<(Health, String)> {
         let cluster = Cluster {
             name: "a".into(),
             settings: client::Settings::default(),
+            address: advice::Cluster::default(),
             http_endpoints: String::new(),
             backup: None,
             backup_age_max: Duration::from_secs(3600),
@@ -341,7 +353,7 @@ mod tests {
                 what,
                 at: vec![],
                 why: String::new(),
-                next: String::new(),
+                next: "".into(),
                 cure: Vec::new(),
             };
             judged(|look, _| look.survey.found.push(finding))

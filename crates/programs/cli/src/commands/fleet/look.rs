@@ -1,10 +1,9 @@
 //! Queries a cluster for everything that [`judge`](super::judge) needs.
 
+use survey::{Survey, certificate};
+
 use super::{backups::Found, file::Cluster};
-use crate::{
-    commands::survey::{Survey, certificate},
-    fail::Failed,
-};
+use crate::fail::Failed;
 
 /// The answers of a cluster.
 #[derive(Default)]
@@ -25,7 +24,7 @@ pub(super) async fn look(cluster: &Cluster) -> Look {
     let mut look = Look::default();
     match Survey::take(&cluster.settings, &cluster.http_endpoints).await {
         Ok(survey) => look.survey = survey,
-        Err(failed) => look.refusal = Some(failed),
+        Err(failed) => look.refusal = Some(failed.into()),
     }
     let ends = certificate::ends(&look.survey.seen, &cluster.settings).await;
     look.certificates = ends.into_iter().map(|(member, validity)| (member, validity.not_after)).collect();

@@ -36,7 +36,7 @@ impl Timeline {
         };
         let source = match past::source(&context) {
             Err(failed) if is_optional => {
-                own::warn_unused(&failed);
+                own::warn_unused(&context, &failed);
                 None
             }
             source => source?,
@@ -79,7 +79,7 @@ impl Timeline {
             };
             match read(&self.context, Some(source), span, since, &mut note).await {
                 Err(failed) if self.is_optional && !has_versions => {
-                    own::warn_unused(&failed);
+                    own::warn_unused(&self.context, &failed);
                     (self.source, reached) = (None, 0);
                 }
                 read => read?,

@@ -3,23 +3,21 @@
 //! The order of a check matters: it reads the hold, then asks whether the held member has restarted, then examines the
 //! members, and finally replaces the hold if that has not changed. So of two tools that check at once, only one gets a yes.
 
-mod probe;
-mod verdict;
-
 use std::time::Duration;
 
+use advice::{Advice, advice, mainstay};
 use client::{Client, Reason};
 use proto::etcdserverpb as pb;
 use serde_json::json;
+use survey::{
+    hold::{self, Hold, Slot},
+    stop::{self, Prober},
+};
 
-use self::probe::Prober;
 use super::{all, called, label, no_member, row};
 use crate::{
     change::Goal,
-    commands::{
-        backup::span,
-        hold::{self, Hold, Slot},
-    },
+    commands::backup::span,
     context::Context,
     fail::{Done, Failed, MISUSED, UNHEALTHY},
     flag, output,
@@ -52,8 +50,14 @@ impl From<Failed> for Refusal {
     }
 }
 
+impl From<survey::Error> for Refusal {
+    fn from(error: survey::Error) -> Refusal {
+        Failed::from(error).into()
+    }
+}
+
 /// A "no", as opposed to a check that has failed.
-fn no(what: String, next: impl Into<String>) -> Failed {
+fn no(what: String, next: impl Into<Advice>) -> Failed {
     Failed::quietly(UNHEALTHY).about(what).next(next)
 }
 
@@ -139,14 +143,16 @@ async fn check(
             "{name} must not be stopped: a stop of {} is held, and that member is not back yet",
             label(held)
         );
-        return Err(Refusal::NotNow(no(what, format!("--wait; or {}", release_advice(held)))));
+        return Err(Refusal::NotNow(no(what, advice!("--wait; or {}", release_advice(held)))));
     }
-    let probes = prober.examine_all(&members).await;
+    let probes = prober.examine(&members, |_| true).await;
     let own = probes.iter().find(|probe| probe.seen.id == target.id).ok_or_else(|| no_member(&name))?;
-    if let Some(reason) = verdict::objection(target.id, &probes) {
+    if let Some(reason) = stop::objection(target.id, &probes) {
         return Err(Refusal::NotNow(no(
             format!("{name} must not be stopped: {reason}"),
-            own.obstacle.as_ref().map_or("--wait, or `mainstay doctor`", |obstacle| &obstacle.next),
+            own.obstacle
+                .as_ref()
+                .map_or(advice!("--wait, or `{}`", mainstay!("doctor")), |obstacle| obstacle.next.clone()),
         )));
     }
     if let Some(time) = hold_for {
@@ -164,7 +170,7 @@ async fn check(
         }
     }
     if let Some(unchecked) = &own.unchecked {
-        output::eprint_text(&format!("Warning: {}; {}\n", unchecked.what, unchecked.next));
+        context.tell(advice!("Warning: {}; {}\n", &unchecked.what, &unchecked.next));
     }
     Ok(target)
 }
@@ -173,14 +179,14 @@ async fn check(
 async fn held<'a>(slot: &Slot, prober: &Prober, members: &'a [pb::Member]) -> Option<&'a pb::Member> {
     let hold = slot.hold.as_ref()?;
     let member = members.iter().find(|member| member.id == hold.member)?;
-    let now = prober.examine(member).await;
+    let now = prober.examine(members, |id| id == member.id).await.pop()?;
     (now.absence.is_some() || !hold.is_over(&now.seen)).then_some(member)
 }
 
-fn release_advice(held: &pb::Member) -> String {
-    format!(
-        "`mainstay member ok-to-stop {} --release` if no tool is going to stop it",
-        output::quoted(&label(held))
+fn release_advice(held: &pb::Member) -> Advice {
+    advice!(
+        "`{}` if no tool is going to stop it",
+        mainstay!("member ok-to-stop {} --release", output::quoted(&label(held)))
     )
 }
 
@@ -193,7 +199,7 @@ pub(super) async fn respect_hold(
     if changed.is_some_and(|member| member.is_learner) {
         return Ok(());
     }
-    let slot = match Slot::read(client).await {
+    let slot = match Slot::read(client).await.map_err(Failed::from) {
         // No stop is approved during this alarm, and a removal is its cure.
         Err(failed) if failed.reason == Some(Reason::Corrupt) => return Ok(()),
         slot => slot?,
@@ -205,7 +211,7 @@ pub(super) async fn respect_hold(
                 label(held)
             );
             Err(Failed::new(what)
-                .next(format!("again when that member is back; or {}", release_advice(held))))
+                .next(advice!("again when that member is back; or {}", release_advice(held))))
         }
         _ => Ok(()),
     }

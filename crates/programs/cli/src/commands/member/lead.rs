@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use client::{Client, Reason, Settings, get_page, post_page};
+use advice::{advice, mainstay};
+use client::{Client, Reason, get_page, post_page};
+use doctor::Seen;
 use proto::etcdserverpb as pb;
 use routes::Route;
 use serde_json::json;
+use survey::{http_ports, logged_in};
 
 use super::{all, find, row};
 use crate::{
     change::Goal,
-    commands::{backup::span, space_pages::logged_in, survey::http_ports},
+    commands::backup::span,
     context::Context,
     fail::{Done, Failed},
     flag, output,
@@ -31,7 +34,7 @@ pub(crate) async fn run(context: Context) -> Done {
         let former = find(&client, &format!("{leader:x}"))
             .await
             .map_or_else(|_| format!("{leader:x}"), |one| super::label(&one));
-        transfer(&context, &client, leader, member.id).await?;
+        transfer(&client, leader, member.id).await?;
         format!("member {name} is the leader now, in place of {former}\n")
     };
     let mut row = row(&member);
@@ -58,30 +61,39 @@ pub(crate) async fn run(context: Context) -> Done {
     let mut goal = Goal::new();
     // With a duration of zero, it may have handed over already, as the user has asked.
     if !duration.is_zero() && leader_by(&client, &member).await? != member.id {
-        goal.left(format!("member {name} does not lead"), "`mainstay status`, then the same command again");
+        goal.left(
+            format!("member {name} does not lead"),
+            advice!("`{}`, then the same command again", mainstay!("status")),
+        );
     }
     goal.reached()?;
     output::one(context.format, row, plain)
 }
 
-/// The leader according to this member, or to another if it cannot be reached at its client URL.
-async fn leader_by(client: &Client, member: &pb::Member) -> Done<u64> {
-    let settings = Settings { endpoints: member.client_ur_ls.clone(), ..logged_in(client) };
-    let own = async { Client::open(&settings).await?.status(pb::StatusRequest {}).await };
-    match own.await {
-        Ok(status) => Ok(status.leader),
-        Err(_) => Ok(client.status(pb::StatusRequest {}).await?.leader),
+/// The member as it answers at its own address.
+async fn asked(client: &Client, id: u64) -> Done<Seen> {
+    let members = all(client).await?;
+    let seen = survey::ask_some(&members, |other| other == id, &logged_in(client)).await.pop();
+    let seen =
+        seen.ok_or_else(|| Failed::new("there is no leader at the moment").next(mainstay!("status")))?;
+    match &seen.status {
+        Ok(_) => Ok(seen),
+        Err(absence) => Err(Failed::new(format!("{} cannot be asked: {absence}", seen.title()))
+            .next("its address in --endpoints, too")),
     }
 }
 
-async fn transfer(context: &Context, client: &Client, leader: u64, target_id: u64) -> Done {
+/// The leader according to this member, or to another if it cannot be reached.
+async fn leader_by(client: &Client, member: &pb::Member) -> Done<u64> {
+    match asked(client, member.id).await.ok().and_then(|seen| seen.status.ok()) {
+        Some(report) => Ok(report.leader.0),
+        None => Ok(client.status(pb::StatusRequest {}).await?.leader),
+    }
+}
+
+async fn transfer(client: &Client, leader: u64, target_id: u64) -> Done {
     // Only the leader accepts this request.
-    let urls =
-        all(client).await?.into_iter().find(|other| other.id == leader).map(|other| other.client_ur_ls);
-    let mut settings = context.settings()?;
-    settings.endpoints = urls
-        .filter(|urls| !urls.is_empty())
-        .ok_or_else(|| Failed::new("there is no leader at the moment").next("mainstay status"))?;
+    let settings = logged_in(client).only(&asked(client, leader).await?.endpoint);
     Client::open(&settings).await?.move_leader(pb::MoveLeaderRequest { target_id }).await?;
     Ok(())
 }
@@ -93,11 +105,9 @@ enum Held {
 }
 
 async fn hold(context: &Context, client: &Client, leader: &pb::Member, duration: Duration) -> Done<Held> {
-    let address = leader.client_ur_ls.first().ok_or_else(|| Failed::new("it has no client URL"))?;
-    // The token is used again, because each login costs the cluster a password hash.
     let settings = logged_in(client);
     // The other members may learn of the election first. Once the member has answered, its pages know of it too.
-    Client::open(&settings.only(address)).await?.status(pb::StatusRequest {}).await?;
+    let address = &asked(client, leader.id).await?.endpoint;
     let separate =
         http_ports::addresses(&settings, context.flags.get(flag::HTTP_ENDPOINTS), &[leader.id]).await;
     let address = separate.get(&leader.id).unwrap_or(address);

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use advice::{Advice, advice, mainstay};
 use client::Client;
 use doctor::{
     Authorities, Seen,
@@ -10,10 +11,10 @@ use doctor::{
 use keyspace::Own;
 use proto::etcdserverpb as pb;
 use routes::Route;
+use survey::{Answer, pages};
 
 use crate::{
     change::Goal,
-    commands::{reports, space_pages},
     fail::Done,
     output::{eprint_text, quoted},
 };
@@ -38,7 +39,7 @@ pub(super) async fn mark(
     if member.name.is_empty() || member.peer_ur_ls.iter().all(|url| !url.starts_with("https://")) {
         return Ok(None);
     }
-    let reports = reports::ask_endpoints::<Authorities>(client.settings(), Route::Authorities).await;
+    let reports = pages::of_endpoints::<Authorities>(client.settings(), Route::Authorities).await;
     if reports.is_empty() {
         eprint_text(
             "Not checked: whether the members can bar a certificate. This one works until it is revoked\n",
@@ -71,16 +72,17 @@ impl Marked {
     }
 
     /// What to do if it is not known whether the member was removed.
-    pub(super) fn cure(&self) -> String {
+    pub(super) fn cure(&self) -> Advice {
         // Deleting the key would also lift the bar of a predecessor.
         let first = if self.earlier.is_some() {
-            format!("`mainstay cert revoke {} --replaced` and ", quoted(&self.name))
+            advice!("`{}` and ", mainstay!("cert revoke {} --replaced", quoted(&self.name)))
         } else {
-            String::new()
+            Advice::default()
         };
-        format!(
-            "the same command again; or, if the member stays, {first}`mainstay del {}`",
-            quoted(&key(&self.name))
+        advice!(
+            "the same command again; or, if the member stays, {}`{}`",
+            first,
+            mainstay!("del {}", quoted(&key(&self.name)))
         )
     }
 
@@ -97,19 +99,33 @@ impl Marked {
 
     /// Waits until the members that answer apply the bar. The others do so before they serve clients again.
     pub(super) async fn confirm(&self, client: &Client, members: &[Seen], goal: &mut Goal) {
-        if self.is_shared {
+        // With the barred certificate, no member can be asked.
+        if self.is_shared || self.bars(client) {
             return;
         }
-        let settings = space_pages::logged_in(client);
+        let settings = survey::logged_in(client);
         let deadline = Instant::now() + settings.dial_timeout;
-        for member in members.iter().filter(|one| one.status.is_ok()) {
-            while let Ok(Some(TrustReport { bars: Some(bars), .. })) =
-                space_pages::at(&member.endpoint, &settings, Route::Trust.path()).await
-                && bars.get(&self.name) < Some(&self.time)
-            {
+        for member in members {
+            loop {
+                let what = match pages::of_member(member, &settings, Route::Trust.path()).await {
+                    Answer::Given(Some(TrustReport { bars: Some(bars), .. }))
+                        if bars.get(&self.name) < Some(&self.time) =>
+                    {
+                        format!("{} still accepts the removed member's certificate", member.title())
+                    }
+                    Answer::Given(_) | Answer::Down(_) => break,
+                    Answer::Unknown(why) => {
+                        format!(
+                            "it is not known whether {} bars the removed member's certificate: {why}",
+                            member.title()
+                        )
+                    }
+                };
                 if Instant::now() > deadline {
-                    let what = format!("{} still accepts the removed member's certificate", member.title());
-                    goal.left(what, "`mainstay status`: it is behind, or cut off from the others");
+                    goal.left(
+                        what,
+                        advice!("`{}`: it may be behind, or cut off from the others", mainstay!("status")),
+                    );
                     break;
                 }
                 tokio::time::sleep(super::RETRY).await;
@@ -117,16 +133,19 @@ impl Marked {
         }
     }
 
-    pub(super) fn advice(&self) -> String {
+    pub(super) fn advice(&self) -> Advice {
         let name = quoted(&self.name);
         if self.is_shared {
-            return format!(
-                "its certificate still works, because another member has its name: run `mainstay cert revoke {name} --replaced`\n"
+            return advice!(
+                "its certificate still works, because another member has its name: run `{}`\n",
+                mainstay!("cert revoke {name} --replaced")
             );
         }
-        format!(
-            "its certificates are barred; `mainstay cert revoke {name}` makes that final.\n\
-             A successor with this name needs a new key, from `mainstay cert member {name} HOST --overwrite`\n"
+        advice!(
+            "its certificates are barred; `{}` makes that final.\n\
+             A successor with this name needs a new key, from `{}`\n",
+            mainstay!("cert revoke {name}"),
+            mainstay!("cert member {name} HOST --overwrite")
         )
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn failed(error: client::Error) -> Failed {
     let next = if is_compacted {
         "stop the source's clients, so that it is not compacted during the copy".to_owned()
     } else {
-        failed.next.replace("--endpoints", "ENDPOINT")
+        failed.next.encode().replace("--endpoints", "ENDPOINT")
     };
     Failed::new(format!("cannot read the source: {}", failed.what)).next(next)
 }

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use advice::{Advice, advice, mainstay};
+
 use super::{
     HEADS,
     judge::{judge, label, voters},
@@ -46,7 +48,7 @@ pub(super) async fn advise(context: &Context) -> Done {
     }
     let given = env::var_os("ETCD_DATA_DIR").map(PathBuf::from);
     let usual = given.into_iter().chain(USUAL.map(PathBuf::from));
-    output::say(text(&live, &directories(Path::new("."), usual)))
+    output::say(context.suggest(text(&live, &directories(Path::new("."), usual))))
 }
 
 /// The data directories in `here` and among `usual`.
@@ -67,7 +69,7 @@ fn directories(here: &Path, usual: impl Iterator<Item = PathBuf>) -> Vec<String>
     found
 }
 
-fn text(live: &[Live], directories: &[String]) -> String {
+fn text(live: &[Live], directories: &[String]) -> Advice {
     let names: Vec<String> = live.iter().map(|member| label(&member.name, &member.id)).collect();
     let all = voters(&[], live).0.len();
     let found = match live {
@@ -86,16 +88,19 @@ fn text(live: &[Live], directories: &[String]) -> String {
             "These are the data directories that were found on this machine.",
         ),
     };
-    format!(
+    advice!(
         "\n{found}\n\n\
          1. If the members that are down still have their disks, start them again: nothing is lost.\n\
          2. If half of the members or more are lost for good, stop the rest, and compare their data. This writes nothing,\n   \
             and prints the commands that follow:\n\n  \
-            mainstay recover plan {sources}\n\n   \
+            {}\n\n   \
             {note}\n   \
-            For a survivor on another machine, run `mainstay recover plan DIRECTORY -o json > m2.json` there, copy the file\n   \
+            For a survivor on another machine, run `{}` there, copy the file\n   \
             here, and add it to the command.\n\
-         3. If no data directory is left: `mainstay restore --from BACKUP --data-dir DIRECTORY`.\n"
+         3. If no data directory is left: `{}`.\n",
+        mainstay!("recover plan {sources}"),
+        mainstay!("recover plan DIRECTORY -o json > m2.json"),
+        mainstay!("restore --from BACKUP --data-dir DIRECTORY")
     )
 }
 
@@ -114,9 +119,9 @@ mod tests {
         assert_eq!(found, [data.display().to_string()]);
         let live =
             Live { name: "m1".into(), voters: ["1", "2", "3"].map(String::from).into(), ..Live::default() };
-        let said = text(&[live], &found);
+        let said = text(&[live], &found).encode();
         assert!(said.contains("Without a leader: m1. 2 of the 3 voting"), "{said}");
         assert!(said.contains(&format!("\n  mainstay recover plan '{}'\n", data.display())), "{said}");
-        assert!(text(&[], &[]).contains("\n  mainstay recover plan DIRECTORY\n"));
+        assert!(text(&[], &[]).encode().contains("\n  mainstay recover plan DIRECTORY\n"));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use advice::{advice, mainstay};
 use etcdutl::Survivor;
 
 use super::source::Live;
@@ -77,7 +78,7 @@ pub(super) fn judge(left: &[Survivor], live: &[Live]) -> Done<Verdict> {
     if let Some(member) = live.iter().find(|live| live.has_leader) {
         let name = label(&member.name, &member.id);
         return Err(Failed::new(format!("{name} has a leader: the cluster works, and needs no recovery"))
-            .next("`mainstay status` shows which members are missing"));
+            .next(advice!("`{}` shows which members are missing", mainstay!("status"))));
     }
     let (all, present) = voters(left, live);
     if present.len() * 2 > all.len() {

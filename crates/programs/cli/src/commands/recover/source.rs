@@ -2,6 +2,7 @@
 
 use std::{fs, path::Path};
 
+use advice::{advice, mainstay};
 use client::Client;
 use cmdline::words;
 use etcdutl::Survivor;
@@ -97,8 +98,10 @@ pub(super) async fn read(
 /// Reads the output of `plan -o json`, in any usual text encoding.
 fn from_file(word: &str, path: &Path) -> Done<Vec<Survivor>> {
     let wrong = |why: String| {
-        Failed::misused(format!("{word}: {why}"))
-            .next("a file made by `mainstay recover plan DIRECTORY -o json` on another machine")
+        Failed::misused(format!("{word}: {why}")).next(advice!(
+            "a file made by `{}` on another machine",
+            mainstay!("recover plan DIRECTORY -o json")
+        ))
     };
     let size = fs::metadata(path).map_err(|error| wrong(error.to_string()))?.len();
     if size > FILE_BYTES_MAX {

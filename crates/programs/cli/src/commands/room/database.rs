@@ -1,5 +1,6 @@
 //! Estimates how far writes make the database grow, and compares that with each member's quota.
 
+use advice::{advice, mainstay};
 use doctor::Seen;
 use units::format_size;
 
@@ -117,16 +118,16 @@ impl Growth {
                     "the database of {title} has {has}, and needs {more} more, but its quota is {max}"
                 ),
                 cure: if needed_when_packed < quota {
-                    format!("mainstay etcdctl defrag --cluster, which keeps the history; or {raise}")
+                    advice!("{}, which keeps the history; or {raise}", mainstay!("etcdctl defrag --cluster"))
                 } else {
-                    raise
+                    raise.into()
                 },
             });
         }
         if has_alarm {
             verdict.shortages.push(Shortage {
                 what: "the cluster has the alarm NOSPACE, and takes no puts".to_owned(),
-                cure: "once there is room: mainstay etcdctl alarm disarm".to_owned(),
+                cure: advice!("once there is room: {}", mainstay!("etcdctl alarm disarm")),
             });
         }
     }
@@ -171,7 +172,8 @@ mod tests {
             };
             let mut verdict = Verdict::default();
             growth.check(&[member(1, Ok((1, 1, 100, ""))), member(2, status)], |_| true, &mut verdict);
-            let cures: Vec<String> = verdict.shortages.into_iter().map(|shortage| shortage.cure).collect();
+            let cures: Vec<String> =
+                verdict.shortages.into_iter().map(|shortage| shortage.cure.encode()).collect();
             (cures.join(" | "), verdict.not_checked.len())
         };
         for (status, cure, not_checked) in [

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use advice::{advice, mainstay};
 use keyspace::Own;
 use quota::{Amount, Limit, Name, Resource, RuleStatus, Scope, Target, child_of};
 use units::format_size;
@@ -186,7 +187,7 @@ impl<'a> Account<'a> {
             amounts.iter().map(|(resource, amount)| format!("--{} {amount} ", resource.name())).collect();
         Some(Shortage {
             what: format!("{name} {}", lacks.join("; it ")),
-            cure: format!("as root: mainstay quota set {flags}{}", target.arguments()),
+            cure: advice!("as root: {}", mainstay!("quota set {flags}{}", target.arguments())),
         })
     }
 }
@@ -218,7 +219,8 @@ mod tests {
         (0..10).for_each(|_| accounts.put(key.as_bytes(), 1000, is_new));
         let written = accounts.written();
         let shortages = written.iter().filter_map(|one| one.shortage(one.reported_use(), Some(100_000)));
-        let cures = shortages.map(|shortage| shortage.cure.replace("as root: mainstay quota set ", ""));
+        let cures =
+            shortages.map(|shortage| shortage.cure.encode().replace("as root: mainstay quota set ", ""));
         cures.collect::<Vec<_>>().join(" | ")
     }
 

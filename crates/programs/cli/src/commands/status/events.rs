@@ -7,7 +7,7 @@ use doctor::Seen;
 use routes::Route;
 use serde_json::{Value, json};
 
-use crate::{commands::reports, output::shown, table::Screen};
+use crate::{output::shown, table::Screen};
 
 /// Limits on the number and age of the events in the text.
 const LINES_MAX: usize = 8;
@@ -15,7 +15,7 @@ const AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The events, oldest first, with member names in their texts. `None` if no member serves the page, as with etcd.
 pub(in crate::commands) async fn ask(settings: &Settings, seen: &[Seen]) -> Option<Vec<Value>> {
-    let pages = reports::ask::<Value>(settings, seen, Route::Events).await;
+    let pages = survey::pages::available::<Value>(settings, seen, Route::Events).await;
     // A member that is cut off from the others knows only some of the events.
     let page = pages.into_iter().map(|(_, page)| page).max_by_key(|page| page["members"].as_u64())?;
     let mut events = page["events"].as_array()?.clone();

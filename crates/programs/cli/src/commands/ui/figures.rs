@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use advice::mainstay;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use client::{Client, Reason, get_page};
@@ -16,6 +17,10 @@ use os::IgnorePoison;
 use proto::etcdserverpb as pb;
 use routes::Route;
 use serde_json::{Value, json};
+use survey::{
+    Survey, http_ports, logged_in,
+    pages::{self, usage_path},
+};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use webpage::{
     data::{cluster, data, page},
@@ -23,12 +28,7 @@ use webpage::{
 };
 
 use crate::{
-    commands::{
-        du, reports,
-        space_pages::{logged_in, usage_path},
-        status::events,
-        survey::{Survey, http_ports},
-    },
+    commands::{du, status::events},
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -90,7 +90,7 @@ impl Figures {
             let (settings, ids) = (self.client.settings(), Vec::from_iter(addresses.keys().copied()));
             addresses.extend(http_ports::addresses(settings, &self.http_endpoints, &ids).await);
             let pages =
-                BTreeMap::from_iter(reports::pages(settings, addresses.into_iter(), Route::Metrics).await);
+                BTreeMap::from_iter(pages::texts(settings, addresses.into_iter(), Route::Metrics).await);
             let mut recorded = self.recorded.lock().ignore_poison();
             recorded.retain(|id, _| seen.is_empty() || seen.iter().any(|one| one.id == *id));
             for id in ids {
@@ -110,7 +110,7 @@ impl Figures {
             "checks" => Some(data(&json!({ "findings": look.cluster["findings"] }))),
             "backups" => self.of_member(Route::Backups.path(), Span::below(Vec::new())).await?,
             "history" => {
-                let own = reports::ask::<Value>(self.client.settings(), &look.seen, Route::Series).await;
+                let own = pages::available::<Value>(self.client.settings(), &look.seen, Route::Series).await;
                 let recorded = self.recorded.lock().ignore_poison();
                 let all = recorded.iter().map(|(id, ring)| (*id, ring.series())).chain(own);
                 let members: Value = all.map(|(id, series)| (Id(id).to_string(), series)).collect();
@@ -171,16 +171,14 @@ async fn look(context: &Context, client: &Client) -> Done<Arc<Look>> {
     let settings = logged_in(client);
     let survey = Survey::take(&settings, context.flags.get(flag::HTTP_ENDPOINTS)).await?;
     if survey.is_blind() {
-        return Err(survey.failure());
+        return Err(Failed::of_survey(&survey));
     }
     let Survey { mut seen, found, .. } = survey;
     let leader = Quorum::of(&seen).leader;
     seen.sort_by_key(|one| (one.report().is_none(), Some(one.id) != leader));
     let named = context.named().map(|entry| &entry.name);
-    let program = match named {
-        Some(name) => format!("mainstay --context={}", crate::output::quoted(name)),
-        None => context.suggest("mainstay").trim_end().to_owned(),
-    };
+    let program = context.suggest(mainstay!(""));
+    let found = found.into_iter().map(|finding| finding.advising_for(&context.cluster)).collect();
     let fields = json!({
         "self": seen.first().map(|one| Id(one.id)),
         "cluster": states(&seen).next().map(|(_, report)| report.cluster).unwrap_or_default(),

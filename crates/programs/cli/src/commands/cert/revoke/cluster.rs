@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use advice::{advice, mainstay};
 use client::Client;
 use config::certs_dir::MEMBERS;
 use doctor::trust::{Der, TrustReport};
@@ -22,7 +23,7 @@ use crate::{
         lists::{REVOKED, Stored},
         members::{self, Answer, Member},
         probe::Probe,
-        rotate, sync_command,
+        rotate,
     },
     context::Context,
     fail::{Done, Failed},
@@ -82,7 +83,7 @@ impl<'a> Cluster<'a> {
                 let name = quoted(&member.name);
                 safe.left(
                     format!("this would cut off {}, which is a member of the cluster", member.label()),
-                    format!("`mainstay member remove {name}` first; or copy a new key to it, from `mainstay cert member {name} HOST --overwrite`, and revoke with --replaced; or --force"),
+                    advice!("`{}` first; or copy a new key to it, from `{}`, and revoke with --replaced; or --force", mainstay!("member remove {name}"), mainstay!("cert member {name} HOST --overwrite")),
                 );
             }
         }
@@ -101,7 +102,7 @@ impl<'a> Cluster<'a> {
         if own.is_some_and(|own| is_revoked(&own) || takes_root && is_member(&own)) {
             safe.left(
                 "this would revoke what may be the last root: no other has shown that it can connect",
-                "`mainstay cert user NAME --overwrite`, and revoke with --replaced; or the same command as another --user with the role root; or --force",
+                advice!("`{}`, and revoke with --replaced; or the same command as another --user with the role root; or --force", mainstay!("cert user NAME --overwrite")),
             );
         }
         safe.reached()
@@ -120,11 +121,11 @@ impl<'a> Cluster<'a> {
         if list.entries.is_empty() {
             return;
         }
-        let sync = sync_command(context);
+        let sync = advice!("`{}`", mainstay!("cert sync"));
         let copy = format!("copy {} to", shell_path(&folder.revocations()));
         if let Err(failed) = self.stored.replace(&self.client, list).await {
             let what = format!("the list is not stored in the cluster: {}", failed.what);
-            return goal.stopped(failed.about(what), &format!("{sync}, or {copy} each member"));
+            return goal.stopped(failed.about(what), advice!("{}, or {copy} each member", &sync));
         }
         let deadline = Instant::now() + context.timeout();
         let is_behind = |report: &TrustReport| trusts(report, &list.key) && !report.lists.contains(&list.id);
@@ -140,11 +141,11 @@ impl<'a> Cluster<'a> {
             match &member.answer {
                 Answer::Report(report) if !trusts(report, &list.key) => goal.left(
                     format!("{name} does not trust the authority that has signed the list"),
-                    format!("copy ca.crt to {name}, then {sync}"),
+                    advice!("copy ca.crt to {name}, then {}", &sync),
                 ),
                 Answer::Report(report) if is_behind(report) => goal.left(
                     format!("{name} has not applied the list, and still accepts these certificates"),
-                    format!("{copy} {name} if it is cut off from the others; {sync} checks again"),
+                    advice!("{copy} {name} if it is cut off from the others; {} checks again", &sync),
                 ),
                 Answer::Report(_) => {}
                 Answer::NoReport(_) if has_name_without_serial(folder, self.authority, named) => goal.left(
@@ -155,13 +156,13 @@ impl<'a> Cluster<'a> {
                     if let Err(failed) = try_serials(probe, folder, self.authority, named).await {
                         goal.left(
                             format!("{name} runs etcd or an earlier release, and {}", failed.what),
-                            format!("{copy} {name}, where --client-crl-file and --peer-crl-file must name it; then {sync}"),
+                            advice!("{copy} {name}, where --client-crl-file and --peer-crl-file must name it; then {}", &sync),
                         );
                     }
                 }
                 Answer::Silent(why) => goal.left(
                     format!("the list is stored, but {name} cannot be checked: {why}"),
-                    format!("{sync} when it answers. A member that is down applies the list before it serves clients again"),
+                    advice!("{} when it answers. A member that is down applies the list before it serves clients again", &sync),
                 ),
             }
         }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use advice::{advice, mainstay};
 use cmdline::words;
 use config::certs_dir::AUTHORITY;
 use tls::{
@@ -82,7 +83,7 @@ impl<'a> Selection<'a> {
         }
         if !self.context.flags.get(flag::FORCE) {
             return Err(Failed::new(format!("{} has no certificate with the name or the serial number {word:?}", self.folder))
-                .next("`mainstay cert show` lists the names. If another copy of the directory has signed it, name its file, or add --force"));
+                .next(advice!("`{}` lists the names. If another copy of the directory has signed it, name its file, or add --force", mainstay!("cert show"))));
         }
         // A name such as `db1` is a number too.
         let is_number = |number: &Vec<u8>| number.len() >= UNIQUE_SERIAL_BYTES || word.starts_with("0x");
@@ -94,9 +95,8 @@ impl<'a> Selection<'a> {
     fn read(&self, path: &Path) -> Done<Vec<u8>> {
         let der = self.folder.certificate(path)?;
         if self.folder.authorities()?.iter().any(|authority| has_same_key(authority, &der)) {
-            return Err(
-                Failed::misused("the authority cannot be revoked").next("`mainstay cert rotate-ca --help`")
-            );
+            return Err(Failed::misused("the authority cannot be revoked")
+                .next(advice!("`{}`", mainstay!("cert rotate-ca --help"))));
         }
         if !self.is_own(&der) {
             let what = format!("{} is not signed by the authority in {}", path.display(), self.folder);
@@ -139,7 +139,7 @@ impl<'a> Selection<'a> {
                 return Err(Failed::new(
                     "the old authority's serial numbers are too short for the list of the new one",
                 )
-                .next("`mainstay cert rotate-ca finish` first"));
+                .next(advice!("`{}` first", mainstay!("cert rotate-ca finish"))));
             }
             self.entries.insert(serial.to_vec());
         }

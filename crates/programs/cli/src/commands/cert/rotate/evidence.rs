@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use advice::{advice, mainstay};
 use client::Client;
 use doctor::trust::{ClientUse, Der, TrustReport};
 use rcgen::KeyPair;
@@ -50,7 +51,7 @@ impl Evidence {
             let index = members.iter().position(|one| one.name == *word || format!("{:x}", one.id) == *word);
             let index = index.ok_or_else(|| {
                 Failed::misused(format!("--without: there is no member {word:?}"))
-                    .next("`mainstay member list`")
+                    .next(advice!("`{}`", mainstay!("member list")))
             })?;
             let name = members.remove(index).label();
             output::eprint_text(&format!(
@@ -223,7 +224,10 @@ fn note_unknown(goal: &mut Goal, member: &Member, why: &str) {
     let name = quoted(&member.name);
     goal.left(
         format!("member {} does not say which authorities it uses: {why}", member.label()),
-        format!("start it, and ask as root. If it is gone, `mainstay member remove {name}`; --without {name} continues without it"),
+        advice!(
+            "start it, and ask as root. If it is gone, `{}`; --without {name} continues without it",
+            mainstay!("member remove {name}")
+        ),
     );
 }
 

@@ -1,69 +1,55 @@
 //! One look at a cluster. `status`, `doctor`, `top` and `fleet` all show its result, and the check of a stop uses its parts.
 
-pub(super) mod certificate;
-mod endpoints;
-pub(super) mod hashes;
-pub(super) mod http_ports;
-pub(super) mod quotas;
-pub(super) mod report;
-pub(super) mod roll;
-mod views;
-
+use advice::{Advice, advice, mainstay};
 use client::{Client, Settings};
 use doctor::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
 use proto::etcdserverpb as pb;
 
-pub(super) use self::{roll::members, views::of_waiting};
-use super::{hold::Slot, space_pages::logged_in};
 use crate::{
-    context::Context,
-    fail::{Done, Failed},
-    flag,
+    certificate, endpoints,
+    error::Error,
+    hashes,
+    hold::{KEY, Slot},
+    quotas, report,
+    roll::{self, logged_in},
+    views::{self, of_waiting},
 };
 
 /// The members of a cluster, and its problems.
 #[derive(Default)]
-pub(super) struct Survey {
+pub struct Survey {
     /// If no member lists the others, these are the endpoints, with the id 0.
-    pub(super) seen: Vec<Seen>,
+    pub seen: Vec<Seen>,
     /// The worst first.
-    pub(super) found: Vec<Finding>,
+    pub found: Vec<Finding>,
     /// What this one look shows, but may be gone in a moment.
-    pub(super) fleeting: Vec<Finding>,
-    pub(super) held: Held,
+    pub fleeting: Vec<Finding>,
+    /// Whether a member is about to be stopped.
+    pub held: Held,
     /// For the members that serve; `None` without a quorum.
-    pub(super) client: Option<Client>,
+    pub client: Option<Client>,
 }
 
 /// Whether a tool has been allowed to stop a member, which is not back yet.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Held {
+pub enum Held {
     #[default]
+    /// No stop is held.
     Nobody,
+    /// That of the member with this id.
     Member(u64),
     /// The key could not be read.
     Unknown,
 }
 
 impl Survey {
-    /// Looks at the cluster of a command.
-    pub(super) async fn of(context: &Context) -> Done<Survey> {
-        let http = [flag::METRICS, flag::HTTP_ENDPOINTS]
-            .map(|flag| context.flags.optional(flag).unwrap_or_default());
-        let mut survey = Survey::take(&context.settings()?, &http.join(",")).await?;
-        for finding in survey.found.iter_mut().chain(&mut survey.fleeting) {
-            context.address(finding);
-        }
-        Ok(survey)
-    }
-
-    /// `http_endpoints` is the value of that flag.
+    /// Looks at a cluster. `http_endpoints` lists, with commas, the addresses at which members serve only their pages.
     ///
     /// # Errors
     /// If the caller is refused. That no member answers is a result.
-    pub(super) async fn take(settings: &Settings, http_endpoints: &str) -> Done<Survey> {
+    pub async fn take(settings: &Settings, http_endpoints: &str) -> Result<Survey, client::Error> {
         let (client, mut seen) = match roll::call(settings).await {
-            Err(failed) if failed.unanswered => {
+            Err(failed) if failed.is_unanswered() => {
                 let seen = roll::of_endpoints(settings).await;
                 let (waiting, mut expired) =
                     tokio::join!(of_waiting(settings), certificate::look(&seen, settings));
@@ -83,7 +69,7 @@ impl Survey {
         let mut held = Held::Nobody;
         if let Some(client) = &client {
             held = note_hold(client, &mut seen).await.unwrap_or_else(|failed| {
-                found.push(hold_unchecked(failed));
+                found.push(hold_unchecked(&failed));
                 Held::Unknown
             });
             quotas::note_history(&settings, &mut seen).await;
@@ -128,32 +114,32 @@ impl Survey {
     }
 
     /// The findings with which the cluster is not healthy: those that alert, and what could not be asked.
-    pub(super) fn problems(&self) -> impl Iterator<Item = &Finding> {
-        self.found.iter().filter(|one| one.alerts() || one.kind == Kind::SeparateClusters || is_doubt(one))
+    pub fn problems(&self) -> impl Iterator<Item = &Finding> {
+        self.found.iter().filter(|one| one.alerts() || one.kind == Kind::SeparateClusters || one.is_doubt())
     }
 
     /// Whether there is a finding of this kind.
-    pub(super) fn has(&self, kind: Kind) -> bool {
+    pub fn has(&self, kind: Kind) -> bool {
         self.found.iter().any(|finding| finding.kind == kind)
     }
 
-    /// The worst finding as an error, for commands that have nothing to show without a member.
-    pub(super) fn failure(&self) -> Failed {
-        self.found.first().map_or_else(
-            || Failed::new("no member answers"),
-            |worst| Failed::new(worst.title()).next(&worst.next),
-        )
-    }
-
     /// Whether no member has listed the others.
-    pub(super) fn is_blind(&self) -> bool {
+    pub fn is_blind(&self) -> bool {
         self.seen.iter().all(|one| one.id == 0 && one.status.is_err())
     }
 }
 
-/// Whether the finding says only that something important is not known.
-pub(super) fn is_doubt(finding: &Finding) -> bool {
-    finding.kind == Kind::Unchecked && finding.weight > Weight::Note
+/// Why no member answers calls, and the remedy: the quorum is lost, or none serves yet. `None` if it is neither.
+pub async fn outage(settings: &Settings) -> Option<(String, Advice)> {
+    let brief = roll::brief(settings);
+    let asked = async { roll::members(&Client::open(&brief).await.ok()?).await.ok() };
+    let (seen, waiting) = tokio::join!(asked, of_waiting(&brief));
+    let Some(seen) = seen else {
+        let reason = waiting.into_iter().next()?;
+        return Some((format!("{}: {}", reason.kind.id(), reason.title()), reason.next));
+    };
+    let quorum = Quorum::of(&seen);
+    quorum.is_lost().then(|| (quorum.problem(), quorum.remedy()))
 }
 
 fn no_quorum(what: &str, next: &str) -> Finding {
@@ -195,7 +181,7 @@ async fn serving(first: Client, seen: &mut [Seen]) -> Option<Client> {
     Some(first)
 }
 
-async fn note_hold(client: &Client, seen: &mut [Seen]) -> Done<Held> {
+async fn note_hold(client: &Client, seen: &mut [Seen]) -> Result<Held, Error> {
     let hold = Slot::read(client).await?.hold;
     let member =
         hold.and_then(|hold| seen.iter_mut().find(|one| one.id == hold.member && !hold.is_over(one)));
@@ -205,49 +191,19 @@ async fn note_hold(client: &Client, seen: &mut [Seen]) -> Done<Held> {
 }
 
 /// A note, because a cluster with a hold is healthy too.
-fn hold_unchecked(failed: Failed) -> Finding {
+fn hold_unchecked(error: &Error) -> Finding {
     Finding {
         kind: Kind::Unchecked,
         weight: Weight::Note,
-        what: format!("it is not known whether the stop of a member is held: {}", failed.what),
+        what: format!("it is not known whether the stop of a member is held: {error}"),
         at: Vec::new(),
         why: "the cluster could then lose one member fewer".into(),
-        next: if failed.next.is_empty() { "run the command as root".into() } else { failed.next },
-        cure: Vec::new(),
-    }
-}
-
-#[cfg(test)]
-pub(super) mod samples {
-    use doctor::{Id, Report};
-
-    use super::*;
-
-    /// Members m1, m2 and so on, of which m1 leads. A letter for each: down, cut off, `?`, a learner, or any other for up.
-    pub(crate) fn members(states: &str) -> Vec<Seen> {
-        let member = |(id, state)| {
-            let status = match state {
-                'd' => Err(Cause::Stopped.because("down")),
-                '?' => Err(Cause::Denied.because("denied")),
-                _ => Ok(Report {
-                    leader: Id(u64::from(state != 'c')),
-                    db_bytes: 412_000_000,
-                    db_bytes_in_use: 412_000_000,
-                    ..Report::default()
-                }),
-            };
-            Seen {
-                id,
-                name: format!("m{id}"),
-                learner: state == 'l',
-                endpoint: format!("http://db{id}:2379"),
-                status,
+        next: match error {
+            Error::UnknownHold(_) => {
+                advice!("`{}`, if no tool is going to stop a member", mainstay!("del {KEY}"))
             }
-        };
-        (1..).zip(states.chars()).map(member).collect()
-    }
-
-    pub(in crate::commands) fn surveyed(seen: Vec<Seen>) -> Survey {
-        Survey { found: doctor::ranked(doctor::of_cluster(&seen)), seen, ..Survey::default() }
+            _ => "run the command as root".into(),
+        },
+        cure: Vec::new(),
     }
 }

@@ -1,30 +1,28 @@
 //! Adds what only the members can see: each other's peer ports, and how long a problem has lasted.
 
+use advice::{advice, mainstay};
 use client::{Endpoint, Settings, fetch};
-use doctor::{Action, Depth, ETCD, Finding, Kind, Quorum, Seen, states};
+use doctor::{Action, Finding, Kind, Quorum, Seen, states};
 use routes::Route;
 use tokio::task::JoinSet;
 
-use super::roll;
-use crate::commands::reports;
+use crate::{pages, roll};
 
 /// The lists of the members that follow the leader. One that is cut off takes the others for down.
-pub(super) async fn ask(settings: &Settings, seen: &[Seen]) -> Vec<Vec<Finding>> {
+pub(crate) async fn ask(settings: &Settings, seen: &[Seen]) -> Vec<Vec<Finding>> {
     if seen.iter().all(Seen::is_unknown) {
-        return reports::ask_endpoints(settings, Route::Findings).await;
+        return pages::of_endpoints(settings, Route::Findings).await;
     }
     let leader = Quorum::of(seen).leader;
-    let led = states(seen).filter(|(_, report)| {
-        Some(report.leader.0) == leader && report.depth > Depth::Status && report.release != ETCD
-    });
-    let lists =
-        reports::ask_at(settings, led.map(|(one, _)| (one.id, one.endpoint.clone())), Route::Findings).await;
+    let led = states(seen).filter(|(one, report)| Some(report.leader.0) == leader && one.runs_mainstay());
+    let led: Vec<Seen> = led.map(|(one, _)| one.clone()).collect();
+    let lists = pages::available(settings, &led, Route::Findings).await;
     lists.into_iter().map(|(_, list)| list).collect()
 }
 
 /// Adds the kinds that are not yet `found`. Members describe the same problem with figures of different moments.
-pub(super) fn add(found: &mut Vec<Finding>, lists: Vec<Vec<Finding>>, seen: &[Seen]) {
-    let has_doubts = found.iter().any(super::is_doubt);
+pub(crate) fn add(found: &mut Vec<Finding>, lists: Vec<Vec<Finding>>, seen: &[Seen]) {
+    let has_doubts = found.iter().any(Finding::is_doubt);
     for list in lists {
         let known: Vec<Kind> = found.iter().map(|finding| finding.kind).collect();
         let is_news = |finding: &Finding| match finding.kind {
@@ -42,9 +40,10 @@ pub(super) fn add(found: &mut Vec<Finding>, lists: Vec<Vec<Finding>>, seen: &[Se
 fn as_link(mut finding: Finding, seen: &[Seen]) -> Finding {
     if finding.kind == Kind::MemberDown && seen.iter().all(|one| one.status.is_ok()) {
         finding.why = "it runs, but another member cannot reach it, so they may be no quorum together".into();
-        finding.next =
-            "check the connections between the peer URLs, and that `mainstay member list` has the right ones"
-                .into();
+        finding.next = advice!(
+            "check the connections between the peer URLs, and that `{}` has the right ones",
+            mainstay!("member list")
+        );
         finding.cure.iter_mut().for_each(|step| step.action = Action::FixNetwork);
     }
     finding
@@ -52,7 +51,7 @@ fn as_link(mut finding: Finding, seen: &[Seen]) -> Finding {
 
 /// What the member at this address waits for, and its other findings about itself; empty unless it has started and does not
 /// serve yet. Until then it speaks only HTTP.
-pub(super) async fn waiting_at(address: &str, settings: &Settings) -> Vec<Finding> {
+pub(crate) async fn waiting_at(address: &str, settings: &Settings) -> Vec<Finding> {
     let page =
         async { fetch(&Endpoint::parse(address, settings.secure)?, settings, Route::Findings.path()).await };
     let mut list: Vec<Finding> = serde_json::from_str(&page.await.unwrap_or_default()).unwrap_or_default();
@@ -62,7 +61,7 @@ pub(super) async fn waiting_at(address: &str, settings: &Settings) -> Vec<Findin
 }
 
 /// Why no endpoint answers calls, according to those that have started and do not serve yet.
-pub(in crate::commands) async fn of_waiting(settings: &Settings) -> Vec<Finding> {
+pub(crate) async fn of_waiting(settings: &Settings) -> Vec<Finding> {
     let ask = |only: Settings| async move { waiting_at(&only.endpoints.concat(), &only).await };
     let asked: JoinSet<_> = roll::brief(settings).each().map(ask).collect();
     let mut found = asked.join_all().await.concat();
@@ -72,12 +71,12 @@ pub(in crate::commands) async fn of_waiting(settings: &Settings) -> Vec<Finding>
 }
 
 /// The texts come from a server, and may contain control characters.
-pub(super) fn named(finding: Finding, seen: &[Seen]) -> Finding {
+pub(crate) fn named(finding: Finding, seen: &[Seen]) -> Finding {
     let safe = |text: &str| usertext::escape::controls(text.replace('\n', " "));
     let label = |word: &str| {
         seen.iter()
             .find(|one| one.id != 0 && format!("{:x}", one.id) == word)
             .map_or_else(|| safe(word), Seen::label)
     };
-    Finding { why: safe(&finding.why), next: safe(&finding.next), ..finding }.named(label)
+    Finding { why: safe(&finding.why), ..finding }.named(label)
 }

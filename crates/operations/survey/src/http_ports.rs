@@ -8,11 +8,7 @@ use routes::Route;
 
 /// The addresses in `http_endpoints`, the value of that flag, by the id of the member whose metrics they serve.
 /// Addresses that do not answer are left out.
-pub(in crate::commands) async fn addresses(
-    settings: &Settings,
-    http_endpoints: &str,
-    ids: &[u64],
-) -> BTreeMap<u64, String> {
+pub async fn addresses(settings: &Settings, http_endpoints: &str, ids: &[u64]) -> BTreeMap<u64, String> {
     let mut found = BTreeMap::new();
     for address in http_endpoints
         .split(',')

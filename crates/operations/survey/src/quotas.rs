@@ -1,31 +1,42 @@
 //! Checks the limits of prefixes and users, and finds who fills the database.
 
+use advice::{advice, mainstay};
 use client::{Client, Settings};
 use doctor::{Finding, Kind, Seen, Weight, states};
 use proto::etcdserverpb as pb;
-use quota::{Breakdown, Holders};
+use quota::{Breakdown, Holders, RULES_PREFIX, Report};
+use routes::Route;
 
-use crate::commands::{quota::rule_keys, space_pages};
+use crate::{
+    pages::{self, Answer},
+    roll::logged_in,
+};
+
+/// The keys that hold the limits.
+pub fn rule_keys() -> pb::RangeRequest {
+    let range_end = client::prefix_end(RULES_PREFIX).into();
+    pb::RangeRequest { key: RULES_PREFIX.into(), range_end, ..Default::default() }
+}
 
 /// Checks each member that has a leader, with the rights of the user.
-pub(super) async fn look(client: &Client, seen: &[Seen]) -> Vec<Finding> {
-    let settings = space_pages::logged_in(client);
+pub(crate) async fn look(client: &Client, seen: &[Seen]) -> Vec<Finding> {
+    let settings = logged_in(client);
     let mut reports = Vec::new();
     let mut lax = Vec::new();
     let mut silent = Vec::new();
     let led: Vec<Seen> =
         states(seen).filter(|(_, report)| report.has_leader()).map(|(one, _)| one.clone()).collect();
-    for member in space_pages::quotas_of(&led, &settings).await {
-        match member.report {
-            Ok(Some(report)) => reports.push(report),
-            Ok(None) => lax.push(member.label),
-            Err(failed) => silent.push(Finding {
+    for (one, answer) in led.iter().zip(pages::of_each::<Report>(&led, &settings, Route::Quotas).await) {
+        match answer {
+            Answer::Given(Some(report)) => reports.push(report),
+            Answer::Given(None) => lax.push(one.label()),
+            Answer::Down(why) | Answer::Unknown(why) => silent.push(Finding {
                 kind: Kind::Unchecked,
                 weight: Weight::Note,
-                what: format!("the limits of prefixes and users were not checked: {}", failed.what),
-                at: vec![member.label],
+                what: format!("the limits of prefixes and users were not checked: {why}"),
+                at: vec![one.label()],
                 why: "a limit may be nearly used up, or not be enforced".into(),
-                next: "run `mainstay quota list`".into(),
+                next: advice!("run `{}`", mainstay!("quota list")),
                 cure: Vec::new(),
             }),
         }
@@ -51,16 +62,16 @@ fn counter(seen: &[Seen]) -> Option<usize> {
 }
 
 /// Asks how much of a filling database is history, on which the cure depends.
-pub(super) async fn note_history(settings: &Settings, seen: &mut [Seen]) {
+pub(crate) async fn note_history(settings: &Settings, seen: &mut [Seen]) {
     let Some(one) = counter(seen).map(|index| &mut seen[index]) else { return };
-    let all = space_pages::at::<Breakdown>(&one.endpoint, settings, &space_pages::usage_path(b"", 1)).await;
+    let all = pages::at::<Breakdown>(&one.endpoint, settings, &pages::usage_path(b"", 1)).await;
     if let (Ok(Some(all)), Ok(report)) = (all, &mut one.status) {
         report.history_bytes = (!all.is_partial).then_some(all.total.history_bytes);
     }
 }
 
 /// Names the prefixes that fill a database.
-pub(in crate::commands) async fn of_holders(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
+pub(crate) async fn of_holders(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
     doctor::of_holders(&holders(&seen[counter(seen)?].endpoint, settings).await?)
 }
 
@@ -68,8 +79,7 @@ pub(in crate::commands) async fn of_holders(settings: &Settings, seen: &[Seen]) 
 async fn holders(endpoint: &str, settings: &Settings) -> Option<Holders> {
     let mut holders = Holders::default();
     while let Some(prefix) = holders.wanted() {
-        let page =
-            space_pages::at(endpoint, settings, &space_pages::usage_path(&prefix.0, Holders::MAX)).await;
+        let page = pages::at(endpoint, settings, &pages::usage_path(&prefix.0, Holders::MAX)).await;
         holders.add(page.ok()?.filter(|breakdown: &Breakdown| !breakdown.is_partial)?);
     }
     Some(holders)

@@ -9,10 +9,13 @@ use tls::{ClientTls, validity::Validity};
 use tokio::{net::TcpStream, task::JoinSet, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::commands::cert::now;
+/// Seconds since 1970.
+pub(crate) fn now() -> i64 {
+    (backup::clock().0 / 1000).cast_signed()
+}
 
 /// Checks the certificates of the members that cannot report on their own.
-pub(in crate::commands) async fn look(seen: &[Seen], settings: &Settings) -> Vec<Finding> {
+pub(crate) async fn look(seen: &[Seen], settings: &Settings) -> Vec<Finding> {
     const NEXT: &str = "renew the certificate in its `--cert-file`; the member reads it without a restart";
     let is_mute = |one: &&Seen| match &one.status {
         Ok(report) => ["", ETCD, FIRST_RELEASE].contains(&report.release.as_str()),
@@ -29,7 +32,7 @@ pub(in crate::commands) async fn look(seen: &[Seen], settings: &Settings) -> Vec
 
 /// Members with the validity of their certificates. Leaves out members without TLS, and those that do
 /// not answer.
-pub(in crate::commands) async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, Validity)> {
+pub async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, Validity)> {
     // Concurrently, because an unreachable machine takes the whole timeout.
     let mut asked = JoinSet::new();
     for (index, one) in members.iter().enumerate() {

@@ -14,9 +14,10 @@ use proto::etcdserverpb::{
 };
 use serde_json::{Value, json};
 
-use crate::fail::{Done, Failed};
+use crate::error::Error;
 
-pub(super) const KEY: &str = "mainstay/restart/hold";
+/// Where the hold is stored.
+pub const KEY: &str = "mainstay/restart/hold";
 
 /// The state of a member when its stop was approved.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,13 +32,15 @@ enum Before {
 
 /// An approved stop.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Hold {
-    pub(super) member: u64,
+pub struct Hold {
+    /// The id of the member.
+    pub member: u64,
     before: Before,
 }
 
 impl Hold {
-    pub(super) fn new(member: &Seen) -> Hold {
+    /// For a member in this state.
+    pub fn new(member: &Seen) -> Hold {
         let before = match member.report().and_then(|report| report.start.clone()) {
             Some(start) => Before::Started(start),
             None if member.cause() == Some(Cause::Stopped) => Before::Stopped,
@@ -47,12 +50,12 @@ impl Hold {
     }
 
     /// Whether a restart can end it. Otherwise only its time or a release does.
-    pub(super) fn notices_restart(&self) -> bool {
+    pub fn notices_restart(&self) -> bool {
         self.before != Before::Unknown
     }
 
     /// Whether the member has started since the approval, and has a leader.
-    pub(super) fn is_over(&self, now: &Seen) -> bool {
+    pub fn is_over(&self, now: &Seen) -> bool {
         now.report().filter(|now| now.has_leader()).is_some_and(|now| match &self.before {
             Before::Started(start) => now.start.as_ref().is_some_and(|other| other != start),
             Before::Stopped => true,
@@ -83,30 +86,29 @@ impl Hold {
 
 /// The key as it was read.
 #[derive(Default)]
-pub(super) struct Slot {
-    pub(super) hold: Option<Hold>,
+pub struct Slot {
+    /// `None` if no stop is held.
+    pub hold: Option<Hold>,
     /// 0 if there is no key.
     mod_revision: i64,
     lease: i64,
 }
 
 impl Slot {
-    pub(super) async fn read(client: &Client) -> Done<Slot> {
+    /// Reads the key. This needs a quorum.
+    pub async fn read(client: &Client) -> Result<Slot, Error> {
         let reply = client.range(pb::RangeRequest { key: KEY.into(), ..Default::default() }).await?;
         let Some(pair) = reply.kvs.first() else { return Ok(Slot::default()) };
         // A hold has a lease. This is its copy from another cluster or an earlier time, and would never expire.
         if pair.lease == 0 && Hold::decode(&pair.value).is_some() {
             return Ok(Slot { hold: None, mod_revision: pair.mod_revision, lease: 0 });
         }
-        let hold = Hold::decode(&pair.value).ok_or_else(|| {
-            Failed::new(format!("the key {KEY} is not a hold that this release knows"))
-                .next(format!("`mainstay del {KEY}`, if no tool is going to stop a member"))
-        })?;
+        let hold = Hold::decode(&pair.value).ok_or(Error::UnknownHold(KEY))?;
         Ok(Slot { hold: Some(hold), mod_revision: pair.mod_revision, lease: pair.lease })
     }
 
     /// Stores `hold` for at most `time`. Returns `false` if the key has changed since it was read.
-    pub(super) async fn replace(&self, client: &Client, hold: &Hold, time: Duration) -> Done<bool> {
+    pub async fn replace(&self, client: &Client, hold: &Hold, time: Duration) -> Result<bool, Error> {
         let ttl = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
         let lease = client.lease_grant(pb::LeaseGrantRequest { ttl, id: 0 }).await?.id;
         let put =
@@ -122,12 +124,12 @@ impl Slot {
     }
 
     /// Deletes the key. Returns `false` if it has changed since it was read.
-    pub(super) async fn clear(&self, client: &Client) -> Done<bool> {
+    pub async fn clear(&self, client: &Client) -> Result<bool, Error> {
         let delete = pb::DeleteRangeRequest { key: KEY.into(), ..Default::default() };
         self.if_unchanged(client, Request::RequestDeleteRange(delete)).await
     }
 
-    async fn if_unchanged(&self, client: &Client, request: Request) -> Done<bool> {
+    async fn if_unchanged(&self, client: &Client, request: Request) -> Result<bool, Error> {
         let unchanged = pb::Compare {
             key: KEY.into(),
             result: CompareResult::Equal.into(),

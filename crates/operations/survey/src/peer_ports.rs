@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checks each member that answers.
-pub(super) async fn look(client: &Client, seen: &[Seen], found: &mut Vec<Finding>) {
+pub(crate) async fn look(client: &Client, seen: &[Seen], found: &mut Vec<Finding>) {
     let listed = client.member_list(pb::MemberListRequest { linearizable: false }).await;
     let members = listed.map(|reply| reply.members).unwrap_or_default();
     let settings =

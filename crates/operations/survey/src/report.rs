@@ -1,5 +1,7 @@
 //! Gets the report of a member. For etcd and for releases before 1.1, it is put together from their pages.
 
+mod metrics;
+
 use std::time::Duration;
 
 use client::{Client, Error, Reason, Settings, get_page};
@@ -8,11 +10,7 @@ use routes::Route;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-use super::{http_ports, roll, views};
-use crate::{
-    commands::{backup::members as keepers, cert::now},
-    fail::Failed,
-};
+use crate::{certificate::now, error::describe, http_ports, roll, views};
 
 /// The findings in the list of release 1.0 that the affected member has made itself.
 const OWN_KINDS: [Kind; 12] = [
@@ -31,7 +29,7 @@ const OWN_KINDS: [Kind; 12] = [
 ];
 
 /// Why only the status of a member is known.
-pub(in crate::commands) enum Gap {
+pub(crate) enum Gap {
     /// It has no pages at that address, as with `--listen-client-http-urls` before release 1.1.
     NoPages,
     /// A page is late, not valid, or another member's.
@@ -40,12 +38,12 @@ pub(in crate::commands) enum Gap {
 
 impl From<Error> for Gap {
     fn from(error: Error) -> Gap {
-        Gap::Unreadable(Failed::from(error).what)
+        Gap::Unreadable(describe(&error))
     }
 }
 
 impl Gap {
-    pub(in crate::commands) fn finding(&self, member: &Seen) -> Finding {
+    pub(crate) fn finding(&self, member: &Seen) -> Finding {
         let (reason, next) = match self {
             Gap::NoPages => (
                 "it serves no pages at its client URL",
@@ -63,17 +61,17 @@ impl Gap {
 
 /// How to ask for a report.
 #[derive(Clone)]
-pub(in crate::commands) struct Source {
-    pub(in crate::commands) settings: Settings,
+pub(crate) struct Source {
+    pub(crate) settings: Settings,
     /// Where else the member's pages may be.
-    pub(in crate::commands) http_address: Option<String>,
+    pub(crate) http_address: Option<String>,
     /// Whether the member should check its files first.
-    pub(in crate::commands) is_fresh: bool,
+    pub(crate) is_fresh: bool,
 }
 
 impl Source {
     /// Adds to the status of a member. Reports need no user, so one may come where the status was refused.
-    pub(in crate::commands) async fn complete(&self, one: &mut Seen) -> Result<(), Gap> {
+    pub(crate) async fn complete(&self, one: &mut Seen) -> Result<(), Gap> {
         let path = [Route::Report.path(), if self.is_fresh { "?fresh" } else { "" }].concat();
         match get_page(&one.endpoint, &self.settings, &path).await {
             Ok(page) => {
@@ -180,11 +178,11 @@ fn add_metrics(report: &mut Report, metrics: &Metrics) {
     report.history_bytes = (vitals.old_revisions == Some(0)).then_some(0);
     report.sync_seconds = vitals.syncs.p99();
     report.findings = vitals.findings();
-    report.backup = keepers::from_metrics(metrics, backup::clock());
+    report.backup = metrics::backup_of(metrics, backup::clock());
 }
 
 /// Completes all members at once. Returns what could not be checked, and what those that do not serve yet wait for.
-pub(in crate::commands) async fn complete_all(
+pub(crate) async fn complete_all(
     seen: &mut [Seen],
     settings: &Settings,
     http_endpoints: &str,

@@ -3,17 +3,16 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use client::{Client, Endpoint, Settings};
+use cmdline::text::shown;
 use doctor::{Finding, Kind, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 use tokio::task::JoinSet;
-
-use crate::output::shown;
 
 /// Timeout for an endpoint that the cluster does not list.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Compares the clusters of the members that have answered, and of the other endpoints.
-pub(super) async fn look(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
+pub(crate) async fn look(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
     let authority = |address: &str| Endpoint::parse(address, settings.secure).ok().map(|it| it.authority);
     let is_unlisted = |only: &Settings| {
         settings.endpoints.len() > 1
@@ -47,7 +46,7 @@ pub(super) async fn look(settings: &Settings, seen: &[Seen]) -> Option<Finding> 
         what: format!("the endpoints belong to {} different clusters: {}", groups.len(), groups.join("; ")),
         at: Vec::new(),
         why: "a client with these endpoints sees different data from call to call".into(),
-        next: "compare their keys first: the smaller cluster may have the only copy of the old data. Keep the right one. Stop each other member, move its data directory away, and start it with `--join ADDRESS`".into(),
+        next: "compare their keys first: the smaller cluster may have the only copy of the old data. Keep the right one. Stop each other member, move its data directory away, and add it to the right cluster; Mainstay does that with `--join ADDRESS`".into(),
         cure: Vec::new(),
     })
 }

@@ -3,41 +3,39 @@
 use std::collections::BTreeMap;
 
 use client::Settings;
+use cmdline::text::shown;
 use doctor::{Metrics, Seen, states};
 use routes::Route;
 
-use super::reports;
-use crate::output::shown;
+use crate::pages;
 
 /// The releases of members by their ids: `1.0.0`, `0.1` or `etcd`. Members whose metrics cannot be read are missing.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Releases(BTreeMap<u64, String>);
+pub struct Releases(BTreeMap<u64, String>);
 
 impl Releases {
     /// As far as the reports tell.
-    pub(super) fn of_reports(seen: &[Seen]) -> Releases {
+    pub fn of_reports(seen: &[Seen]) -> Releases {
         let known = states(seen).filter(|(_, report)| !report.release.is_empty());
         Releases(known.map(|(one, report)| (one.id, shown(report.release.as_bytes()))).collect())
     }
 
-    /// Asks the members with these ids and addresses.
-    pub(super) async fn ask_at(
-        settings: &Settings,
-        addresses: impl Iterator<Item = (u64, String)>,
-    ) -> Releases {
-        let pages = reports::pages(settings, addresses, Route::Metrics).await;
+    /// Asks at these addresses. The metrics say whether they are those of the member with that id.
+    pub async fn ask_at(settings: &Settings, addresses: impl Iterator<Item = (u64, String)>) -> Releases {
+        let pages = pages::texts(settings, addresses, Route::Metrics).await;
         let release = |(id, page): (u64, String)| {
             Some((id, shown(doctor::release_of(&Metrics::read(&page), id)?.as_bytes())))
         };
         Releases(pages.into_iter().filter_map(release).collect())
     }
 
-    pub(super) fn of(&self, id: u64) -> Option<&str> {
+    /// The release of one member.
+    pub fn of(&self, id: u64) -> Option<&str> {
         self.0.get(&id).map(String::as_str)
     }
 
     /// Each release once, sorted.
-    pub(super) fn distinct(&self) -> Vec<String> {
+    pub fn distinct(&self) -> Vec<String> {
         let mut all: Vec<String> = self.0.values().cloned().collect();
         all.sort_unstable();
         all.dedup();
@@ -45,7 +43,7 @@ impl Releases {
     }
 
     /// The line below the table of `status`; empty if no release is known.
-    pub(super) fn text(&self, seen: &[Seen]) -> String {
+    pub fn text(&self, seen: &[Seen]) -> String {
         let group = |release: &String| {
             let members = seen.iter().filter(|one| self.of(one.id) == Some(release));
             format!("{release} ({})", members.map(Seen::label).collect::<Vec<_>>().join(", "))

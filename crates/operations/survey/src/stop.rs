@@ -1,77 +1,76 @@
 //! Asks a member whether it is up to date, and whether its findings allow a restart. Only etcd's calls are required.
 
+mod verdict;
+
 use std::collections::BTreeMap;
 
 use client::{Client, Settings, get_page};
-use doctor::{AlarmKind, Depth, Finding, Seen};
+use doctor::{AlarmKind, Cause, Depth, Finding, Seen};
 use proto::etcdserverpb as pb;
 use routes::Route;
-use tokio::task::JoinSet;
 
+pub use self::verdict::objection;
 use crate::{
-    commands::{
-        space_pages::logged_in,
-        survey::{
-            certificate, http_ports,
-            report::{Gap, Source},
-            roll,
-        },
-    },
-    fail::{Done, Failed},
+    certificate,
+    error::describe,
+    http_ports,
+    report::{Gap, Source},
+    roll::{self, all_at_once, logged_in},
 };
 
 /// A member with its answers.
-pub(super) struct Probe {
-    pub(super) seen: Seen,
+pub struct Probe {
+    /// Its report.
+    pub seen: Seen,
     /// Why it is not known to be up to date.
-    pub(super) absence: Option<String>,
+    pub absence: Option<String>,
     /// Why it might not start again.
-    pub(super) obstacle: Option<Finding>,
+    pub obstacle: Option<Finding>,
     /// What it cannot be asked.
-    pub(super) unchecked: Option<Finding>,
+    pub unchecked: Option<Finding>,
 }
 
 /// Reaches each member by itself.
 #[derive(Clone)]
-pub(super) struct Prober {
+pub struct Prober {
     settings: Settings,
     /// The addresses of pages that are not at the member's client URL.
     http_addresses: BTreeMap<u64, String>,
 }
 
 impl Prober {
-    /// `http_endpoints` is the value of that flag.
-    pub(super) async fn new(client: &Client, http_endpoints: &str, members: &[pb::Member]) -> Prober {
+    /// `http_endpoints` is as for [`Survey::take`](crate::Survey::take).
+    pub async fn new(client: &Client, http_endpoints: &str, members: &[pb::Member]) -> Prober {
         let settings = logged_in(client);
         let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
         let http_addresses = http_ports::addresses(&settings, http_endpoints, &ids).await;
         Prober { settings, http_addresses }
     }
 
-    /// The answers in the order of `members`.
-    pub(super) async fn examine_all(&self, members: &[pb::Member]) -> Vec<Probe> {
-        let mut asked = JoinSet::new();
-        for member in members {
-            let member = member.clone();
-            let prober = self.clone();
-            asked.spawn(async move { prober.examine(&member).await });
-        }
-        let mut probes = asked.join_all().await;
-        probes.sort_by_key(|probe| members.iter().position(|member| member.id == probe.seen.id));
-        probes
+    /// Examines those of `members`, the cluster's whole list, whose ids are `wanted`.
+    pub async fn examine(&self, members: &[pb::Member], wanted: impl Fn(u64) -> bool) -> Vec<Probe> {
+        let seen = roll::ask_some(members, wanted, &self.settings).await;
+        all_at_once(
+            seen.into_iter()
+                .map(|seen| {
+                    let prober = self.clone();
+                    async move { prober.examine_one(seen).await }
+                })
+                .collect(),
+        )
+        .await
     }
 
-    pub(super) async fn examine(&self, member: &pb::Member) -> Probe {
-        let mut seen = roll::ask(member.clone(), self.settings.clone()).await;
-        let http_address = self.http_addresses.get(&member.id).cloned();
+    async fn examine_one(&self, mut seen: Seen) -> Probe {
+        let http_address = self.http_addresses.get(&seen.id).cloned();
         let source = Source { settings: self.settings.clone(), http_address, is_fresh: true };
         // The start is read first, so that the answers below are from that start or a later one.
-        let gap = if seen.status.is_ok() || seen.is_unknown() {
+        let gap = if seen.status.is_ok() || seen.cause() == Some(Cause::Denied) {
             source.complete(&mut seen).await.err()
         } else {
             None
         };
-        let absence = self.check_current(&seen).await.err().map(|failed| failed.what);
+        let absence = self.check_current(&seen).await.err();
         let alone = std::slice::from_ref(&seen);
         let found = [doctor::of_cluster(alone), certificate::look(alone, &self.settings).await].concat();
         let mut obstacle = found.into_iter().find(Finding::blocks_restart);
@@ -98,8 +97,8 @@ impl Prober {
         has_forcing_flag(&page.unwrap_or_default())
     }
 
-    async fn check_current(&self, member: &Seen) -> Done {
-        let report = member.status.as_ref().map_err(|absence| Failed::new(&absence.reason))?;
+    async fn check_current(&self, member: &Seen) -> Result<(), String> {
+        let report = member.status.as_ref().map_err(|absence| absence.to_string())?;
         // A full database is no objection: a restart with a larger quota may be the cure.
         let objections = [
             (!report.has_leader(), "it has no leader"),
@@ -107,18 +106,23 @@ impl Prober {
             (report.has_alarm(AlarmKind::Corrupt), "alarm CORRUPT"),
         ];
         if let Some((_, objection)) = objections.into_iter().find(|(holds, _)| *holds) {
-            return Err(Failed::new(objection));
+            return Err(objection.to_owned());
         }
         // Learners refuse both checks, and no quorum depends on them.
         if member.learner {
             return Ok(());
         }
         // This returns only when the member has applied all that the leader had committed.
-        let client = Client::open(&self.settings.only(&member.endpoint)).await?;
-        client.member_list(pb::MemberListRequest { linearizable: true }).await?;
+        let listed = async {
+            Client::open(&self.settings.only(&member.endpoint))
+                .await?
+                .member_list(pb::MemberListRequest { linearizable: true })
+                .await
+        };
+        listed.await.map_err(|error| describe(&error))?;
         match get_page(self.address_of_pages(member), &self.settings, Route::Ready.path()).await {
             Err(error) if report.depth > Depth::Status && error.http_status() != Some(404) => {
-                Err(Failed::new(format!("it is not ready: {}", Failed::from(error).what)))
+                Err(format!("it is not ready: {}", describe(&error)))
             }
             _ => Ok(()),
         }

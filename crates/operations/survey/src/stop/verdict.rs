@@ -2,10 +2,10 @@
 
 use doctor::Id;
 
-use super::probe::Probe;
+use super::Probe;
 
 /// Why the member `target` must not be stopped; `None` if it may be.
-pub(super) fn objection(target: u64, probes: &[Probe]) -> Option<String> {
+pub fn objection(target: u64, probes: &[Probe]) -> Option<String> {
     let needed = probes.iter().filter(|probe| !probe.seen.learner).count() / 2 + 1;
     let mut reliable: Vec<&Probe> = Vec::new();
     let mut reasons = Vec::new();
@@ -44,8 +44,9 @@ pub(super) fn objection(target: u64, probes: &[Probe]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use doctor::samples;
+
     use super::*;
-    use crate::commands::survey::samples;
 
     /// One letter for each of the members 1, 2 and so on: up, down, without its key, alone with member 1, a learner.
     fn objection_to_first(members: &str) -> Option<String> {
@@ -58,7 +59,11 @@ mod tests {
         };
         objection(
             1,
-            &samples::members(members).into_iter().zip(members.chars()).map(probe).collect::<Vec<_>>(),
+            &samples::members(&members.replace(['a', 'k'], "u").replace('l', "U"))
+                .into_iter()
+                .zip(members.chars())
+                .map(probe)
+                .collect::<Vec<_>>(),
         )
     }
 

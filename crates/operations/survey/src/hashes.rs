@@ -4,18 +4,17 @@ use client::{Client, Reason, Settings};
 use doctor::{DataHash, Finding, Kind, Seen, Weight, states};
 use proto::etcdserverpb as pb;
 
-use super::roll;
-use crate::fail::Failed;
+use crate::{error::describe, roll};
 
 /// Whether an alarm, or two looks at the revisions, suggest that members differ.
-pub(super) async fn is_suspect(client: &Client, seen: &[Seen], found: &[Finding]) -> bool {
+pub(crate) async fn is_suspect(client: &Client, seen: &[Seen], found: &[Finding]) -> bool {
     found.iter().any(|finding| finding.kind == Kind::Corrupt)
         || (doctor::revisions_differ(seen)
             && roll::members(client).await.is_ok_and(|again| doctor::revisions_differ(&again)))
 }
 
 /// Adds the result to `found`, in place of what an alarm says.
-pub(in crate::commands) async fn compare(settings: &Settings, seen: &[Seen], found: &mut Vec<Finding>) {
+pub(crate) async fn compare(settings: &Settings, seen: &[Seen], found: &mut Vec<Finding>) {
     let Some(result) = hashes(settings, seen).await else { return };
     if result.kind == Kind::Corrupt {
         found.retain(|finding| finding.kind != Kind::Corrupt);
@@ -40,7 +39,7 @@ async fn hashes(settings: &Settings, seen: &[Seen]) -> Option<Finding> {
             // Right after a compaction there is nothing to hash.
             Err(error) if error.reason() == Some(Reason::Compacted) => {}
             Err(error) => {
-                let what = format!("the data was not compared: {}", Failed::from(error).what);
+                let what = format!("the data was not compared: {}", describe(&error));
                 let finding = Finding::unchecked(
                     what,
                     one.label(),

@@ -1,0 +1,212 @@
+//! Prose with commands in it.
+
+use std::{borrow::Cow, cell::RefCell, fmt};
+
+use crate::command::{Cluster, Command, PROGRAM};
+
+/// A remedy. [`advice!`](crate::advice) makes one; a string or a [`Command`] converts to one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Advice {
+    /// No text is empty, or follows another.
+    parts: Vec<Part>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Part {
+    Text(String),
+    Command(Command),
+}
+
+impl Advice {
+    /// Whether there is nothing to say.
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Appends a text, a command or another advice.
+    pub fn push(&mut self, more: impl Into<Advice>) {
+        for part in more.into().parts {
+            match (self.parts.last_mut(), part) {
+                (Some(Part::Text(last)), Part::Text(text)) => last.push_str(&text),
+                (_, part) => self.parts.push(part),
+            }
+        }
+    }
+
+    /// This advice, or `other` if it is empty.
+    #[must_use]
+    pub fn or(self, other: impl Into<Advice>) -> Advice {
+        if self.is_empty() { other.into() } else { self }
+    }
+
+    /// Those of `all` that are not empty, with `separator` between them.
+    pub fn join(all: impl IntoIterator<Item = Advice>, separator: &str) -> Advice {
+        let mut joined = Advice::default();
+        for one in all.into_iter().filter(|one| !one.is_empty()) {
+            if !joined.is_empty() {
+                joined.push(separator);
+            }
+            joined.push(one);
+        }
+        joined
+    }
+
+    /// The text for the user, in which the commands reach `cluster`.
+    pub fn render(&self, cluster: &Cluster) -> String {
+        let text = |part: &Part| match part {
+            Part::Text(text) => text.clone(),
+            Part::Command(command) => command.render(cluster),
+        };
+        self.parts.iter().map(text).collect()
+    }
+
+    /// The form in which a member logs and sends it: a member does not know how its users reach it.
+    pub fn encode(&self) -> String {
+        self.render(&Cluster::default())
+    }
+
+    /// Reads what a member of any release has sent. A command stands in backticks; up to release 1.1, it may also follow a
+    /// colon and end the text.
+    pub fn decode(mut text: &str) -> Advice {
+        let mut advice = Advice::default();
+        let (quoted, last) = (format!("`{PROGRAM} "), format!(": {PROGRAM} "));
+        while let Some((before, rest)) = text.split_once(&quoted)
+            && let Some(end) = closing_backtick(rest)
+        {
+            advice.push(format!("{before}`"));
+            advice.push(Command::new(rest[..end].to_owned()));
+            advice.push("`");
+            text = &rest[end + 1..];
+        }
+        match text.split_once(&last) {
+            Some((before, line)) => {
+                advice.push(format!("{before}: "));
+                advice.push(Command::new(line.to_owned()));
+            }
+            None => advice.push(text),
+        }
+        advice
+    }
+}
+
+/// A backtick in a quoted argument does not end the command.
+fn closing_backtick(line: &str) -> Option<usize> {
+    let mut is_quoted = false;
+    let mut bytes = line.bytes().enumerate();
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'\'' => is_quoted = !is_quoted,
+            b'\\' if !is_quoted => _ = bytes.next(),
+            b'`' if !is_quoted => return Some(at),
+            _ => {}
+        }
+    }
+    None
+}
+
+impl From<String> for Advice {
+    fn from(text: String) -> Advice {
+        Advice { parts: if text.is_empty() { Vec::new() } else { vec![Part::Text(text)] } }
+    }
+}
+
+impl From<&str> for Advice {
+    fn from(text: &str) -> Advice {
+        text.to_owned().into()
+    }
+}
+
+impl From<&String> for Advice {
+    fn from(text: &String) -> Advice {
+        text.clone().into()
+    }
+}
+
+impl From<Cow<'_, str>> for Advice {
+    fn from(text: Cow<'_, str>) -> Advice {
+        text.into_owned().into()
+    }
+}
+
+impl From<Command> for Advice {
+    fn from(command: Command) -> Advice {
+        Advice { parts: vec![Part::Command(command)] }
+    }
+}
+
+impl From<&Advice> for Advice {
+    fn from(advice: &Advice) -> Advice {
+        advice.clone()
+    }
+}
+
+/// For [`advice!`](crate::advice). The formatter visits texts and arguments in order, and both append to the same advice.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct Builder(RefCell<Advice>);
+
+impl Builder {
+    /// An argument that adds `part` in its place.
+    pub fn part(&self, part: impl Into<Advice>) -> impl fmt::Display {
+        let part = part.into();
+        fmt::from_fn(move |_| {
+            self.0.borrow_mut().push(&part);
+            Ok(())
+        })
+    }
+
+    /// Runs the formatter.
+    pub fn build(&self, arguments: fmt::Arguments<'_>) -> Advice {
+        // Neither the writer nor the parts fail.
+        let _ = fmt::write(&mut &*self, arguments);
+        self.0.take()
+    }
+}
+
+impl fmt::Write for &Builder {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.0.borrow_mut().push(text);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use usertext::escape::shell_word;
+
+    use super::*;
+    use crate::{advice, mainstay};
+
+    fn staging() -> Cluster {
+        Cluster::default().with_flag("context", "s")
+    }
+
+    #[test]
+    fn a_users_text_is_never_taken_for_a_command() {
+        let key = "`mainstay del a`";
+        let advice = advice!("{key}: {}; {}", mainstay!("get {}", shell_word(key)), key);
+        assert_eq!(
+            advice.render(&staging()),
+            "`mainstay del a`: mainstay --context=s get '`mainstay del a`'; `mainstay del a`"
+        );
+    }
+
+    #[test]
+    fn commands_survive_the_way_from_a_member() {
+        for key in ["k", "`mainstay del a`", "it's ` so", "\n`'", "a: mainstay b"] {
+            let sent = advice!(
+                "see `{}`, or `--flag`, then `{}`.",
+                mainstay!("du {}", shell_word(key)),
+                mainstay!("top")
+            );
+            assert_eq!(Advice::decode(&sent.encode()), sent, "{key}");
+        }
+        for (sent, expected) in [
+            ("or run: mainstay member remove m3", "or run: mainstay --context=s member remove m3"),
+            ("cut off: `mainstay del 'a", "cut off: `mainstay del 'a"),
+            ("", ""),
+        ] {
+            assert_eq!(Advice::decode(sent).render(&staging()), expected);
+        }
+    }
+}
