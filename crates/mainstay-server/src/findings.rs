@@ -166,8 +166,14 @@ impl Findings {
             started.map(|member| (format!("{:x}", member.id), member.name.clone())).collect();
         let findings = Arc::clone(self);
         let own = Arc::clone(own);
-        let work =
-            move || [own.examine(&findings.summary, &members), findings.certificates.examine()].concat();
+        let work = move || {
+            let mut found =
+                [own.examine(&findings.summary, &members), findings.certificates.examine()].concat();
+            // The other findings say more exactly what a start would lack.
+            let is_said = found.iter().any(Finding::blocks_restart);
+            found.extend(own.next_start.examine(members.len() > 1).filter(|_| !is_said));
+            found
+        };
         // After a panic, the examination counts as stalled.
         if let Ok(found) = tokio::task::spawn_blocking(telemetry::scope::inherit(work)).await {
             *lock(&self.own) = found;

@@ -19,9 +19,11 @@ pub(crate) fn run(args: &[String], variables: &[(String, String)]) -> ExitCode {
     let (code, errors) = match config::load(&sources) {
         Ok(Command::Start(settings)) => {
             let warnings = settings.notices.iter().filter(|notice| notice.severity != Severity::Info);
-            warnings.for_each(|notice| tell("Warning", &line(notice)));
-            let ignored = settings.ignored.iter().map(|one| format!("{}\nTry:   {}", one.what, one.next));
-            let errors: Vec<String> = check_settings(&settings).iter().map(text_of).chain(ignored).collect();
+            let (unknown, others): (Vec<_>, Vec<_>) = warnings.partition(|notice| notice.is_ignored_setting);
+            others.iter().for_each(|notice| tell("Warning", &notice.line()));
+            let mut errors: Vec<String> = check_settings(&settings).iter().map(text_of).collect();
+            errors.extend(unknown.into_iter().map(Notice::line));
+            errors.extend(settings.ignored.iter().map(|one| format!("{}\nTry:   {}", one.what, one.next)));
             if errors.is_empty() {
                 let (name, dir) = (&settings.member.name, settings.member.data_dir.display());
                 let printed =
@@ -34,17 +36,10 @@ pub(crate) fn run(args: &[String], variables: &[(String, String)]) -> ExitCode {
             (2, vec![format!("{FLAG} cannot be used with --help or --version")])
         }
         Err(LoadError::Usage(text)) => (2, vec![text]),
-        Err(LoadError::Plain(text)) => (1, vec![text]),
-        Err(LoadError::Logged { notices, .. }) => (1, notices.last().map(line).into_iter().collect()),
+        Err(error) => (1, vec![error.reason()]),
     };
     errors.iter().for_each(|error| tell("Error", error));
     ExitCode::from(code)
-}
-
-fn line(notice: &Notice) -> String {
-    let error = notice.fields.iter().find(|(name, _)| *name == "error").and_then(|(_, value)| value.as_str());
-    let fields: String = notice.fields.iter().map(|(name, value)| format!(" {name}={value}")).collect();
-    error.map_or_else(|| format!("{}{fields}", notice.message), str::to_owned)
 }
 
 fn tell(level: &str, text: &str) {

@@ -55,7 +55,7 @@ fn the_printed_commands_work_and_deleted_keys_return_in_two_steps() {
     home.says("mainstay put app/new 1 && mainstay put app/settings better", 0, "");
     home.says(&format!("{undo} --yes"), 0, "1 key brought back, 0 changed back, 0 deleted");
     home.says(&format!("{undo} --yes"), 0, "Nothing to undo");
-    home.says("mainstay get app/orders", 1, "mainstay history app/orders");
+    home.says("mainstay get app/orders", 1, "mainstay --context=demo history app/orders");
     home.says(
         "mainstay get app/new && mainstay get app/settings && mainstay get app/users",
         0,
@@ -119,7 +119,7 @@ fn the_advice_for_a_missing_key_brings_back_that_key_alone() {
     home.says("for key in u/1 u/10 u/11; do mainstay put $key old; done", 0, "");
     home.says("mainstay del u/1 -y && mainstay put u/10 new && mainstay del --prefix u/1 -y", 0, "");
     for (asking, code) in [("get", 1), ("history", 0)] {
-        let advice = home.says(&format!("mainstay {asking} u/1"), code, "mainstay undo u/1\n");
+        let advice = home.says(&format!("mainstay {asking} u/1"), code, "mainstay --context=demo undo u/1\n");
         assert!(!advice.contains("undo --prefix"), "{advice}");
     }
     home.says("mainstay undo u/1 -y", 0, "1 key brought back");
@@ -127,6 +127,35 @@ fn the_advice_for_a_missing_key_brings_back_that_key_alone() {
     home.says("mainstay undo u/1 -y", 0, "Nothing to undo");
     home.says("mainstay undo u/ -y", 2, "--prefix u/, for all keys");
     home.says("mainstay undo u/ --revision 2 -y", 1, "--prefix u/, for all keys");
+}
+
+#[test]
+fn scripts_can_rely_on_the_daily_commands() {
+    let (_demo, home) = demo();
+    home.says(
+        "printf 'a\\0\\377\\n\\n' > f && mainstay put k - < f && mainstay get k -o raw | cmp - f",
+        0,
+        "",
+    );
+    home.says("mainstay get --prefix k -o raw", 2, "one key");
+    home.says("mainstay status -o raw", 2, "no format");
+
+    home.says(
+        "echo new | mainstay lock l --wait 0 --stdin -- mainstay put k - && mainstay get k",
+        0,
+        "new\n",
+    );
+    home.says("echo new | mainstay lock l -- wc -c", 0, "0\n");
+    for wait in ["0", "200ms"] {
+        home.says(&format!("mainstay lock l -- mainstay lock l --wait {wait} -- true"), 1, "gave up");
+    }
+    home.says("mainstay get --prefix l/ --count", 0, "0\n");
+
+    let base64 = "q83vEjRWeJCrze8SNFZ4kKvN7xI0Vni+q83vEjRW/JA=";
+    for key in ["5f".repeat(32), format!("blobs/{base64}")] {
+        home.says(&format!("mainstay get {key}"), 1, &format!("undo {key}"));
+    }
+    home.says(&format!("mainstay get k --lineage {base64} --from {base64} 2>&1 | grep -c q83v"), 1, "0");
 }
 
 #[test]

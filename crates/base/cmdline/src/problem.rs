@@ -38,6 +38,9 @@ impl Problem {
             Problem::BadFlag(word) => format!("{} is not a flag", quote(word)),
             Problem::NoValue(flag, _) => format!("--{} needs a value", flag.name),
             Problem::BadValue(flag, text, _) if empty::is_blank(text) => empty::empty_flag(flag.name),
+            Problem::BadValue(flag, text, _) if flag.kind == Kind::Bool && flag.name == "prefix" => {
+                format!("--prefix is a switch here: write --prefix {}, without =", quote(text))
+            }
             Problem::BadValue(flag, text, _) => {
                 let wanted = match flag.kind {
                     Kind::Bool => "must be true or false",

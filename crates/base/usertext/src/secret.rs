@@ -10,7 +10,10 @@ use std::{
     borrow::Cow,
     collections::BTreeSet,
     fmt,
-    sync::{PoisonError, RwLock},
+    sync::{
+        PoisonError, RwLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 pub use self::shapes::is_private_key;
@@ -35,6 +38,9 @@ const PASSWORD_BYTES_MIN: usize = 8;
 const LEARNED_MAX: usize = 256;
 
 static LEARNED: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
+
+/// Whether the messages of this process name keys of the store.
+static NAMES_KEYS: AtomicBool = AtomicBool::new(false);
 
 /// A password, a token or a key. It has no `Display`, and its `Debug` shows nothing.
 #[derive(Clone, Default)]
@@ -74,18 +80,46 @@ pub fn learn(args: &[String], variables: impl Iterator<Item = (String, String)>)
             None => learn_value("", argument),
         }
     }
-    variables.for_each(|(name, value)| learn_value(&name, &value));
+    args.iter().for_each(|argument| learn_base64(argument));
+    for (name, value) in variables {
+        learn_value(&name, &value);
+        learn_base64(&value);
+    }
 }
 
 /// The same for a file of settings, or a file with a key that was given in its place.
 pub fn learn_file(bytes: &[u8]) {
     let bytes = crate::encoding::to_utf8(bytes);
     let text = String::from_utf8_lossy(&bytes);
+    if NAMES_KEYS.load(Relaxed) {
+        learn_base64(&text);
+    }
     for line in text.lines() {
         let (name, value) = line.split_once([':', '=']).unwrap_or(("", line));
         let around = [' ', '\t', '"', '\'', ','];
         learn_value(name.trim_matches(around), value.trim_matches(around));
     }
+}
+
+/// For a command whose messages name keys of the store, which often contain hashes. From now on, what looks like 32 bytes is
+/// hidden only if it was learned, and is not part of `keys`.
+pub fn show_keys(keys: &[&str]) {
+    NAMES_KEYS.store(true, Relaxed);
+    let is_key = |secret: &str| {
+        (shapes::may_be_key(secret) || !shapes::base64_keys(secret).is_empty())
+            && keys.iter().any(|key| key.contains(secret))
+    };
+    LEARNED.write().unwrap_or_else(PoisonError::into_inner).retain(|secret| !is_key(secret));
+}
+
+fn remember<'a>(secrets: impl Iterator<Item = &'a str>) {
+    let mut learned = LEARNED.write().unwrap_or_else(PoisonError::into_inner);
+    let room = LEARNED_MAX.saturating_sub(learned.len());
+    learned.extend(secrets.take(room).map(str::to_owned));
+}
+
+fn learn_base64(text: &str) {
+    remember(shapes::base64_keys(text).into_iter().map(|range| &text[range]));
 }
 
 fn learn_value(name: &str, value: &str) {
@@ -104,17 +138,15 @@ fn learn_value(name: &str, value: &str) {
     // Lists and options, such as `jwt,priv-key=FILE`, have several places for a key.
     let options = value.split(',').map(|part| part.split_once('=').map_or(part, |(_, value)| value));
     let keys = [value].into_iter().chain(options).filter(|text| shapes::may_be_key(text));
-    for secret in password.into_iter().chain(keys) {
-        let mut learned = LEARNED.write().unwrap_or_else(PoisonError::into_inner);
-        if learned.len() < LEARNED_MAX {
-            learned.insert(secret.to_owned());
-        }
-    }
+    remember(password.into_iter().chain(keys));
 }
 
 /// Replaces the secrets in a message. JSON stays valid, unless a password is also one of its numbers.
 pub fn scrub(text: &str) -> Cow<'_, str> {
     let mut found = shapes::find(text);
+    if !NAMES_KEYS.load(Relaxed) {
+        found.extend(shapes::base64_keys(text));
+    }
     for secret in LEARNED.read().unwrap_or_else(PoisonError::into_inner).iter() {
         found.extend(text.match_indices(secret).map(|(at, _)| at..at + secret.len()));
     }

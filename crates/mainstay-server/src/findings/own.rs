@@ -36,7 +36,7 @@ pub(crate) struct Own {
     wal_dir: PathBuf,
     ignored: Vec<config::Ignored>,
     usages: PeerUsages,
-    next_start: NextStart,
+    pub(super) next_start: NextStart,
     /// Whether this member compacts when it leads.
     pub(super) compacts: bool,
 }
@@ -65,7 +65,7 @@ impl Own {
     pub(super) fn examine(&self, summary: &Summary, members: &[pb::Member]) -> Vec<Finding> {
         let mut found = Vec::new();
         let listed = members.iter().find(|member| member.id == summary.member_id.0);
-        found.extend(self.next_start.examine(members.len() > 1));
+
         found.extend(of_missing(&self.snap_dir.join("db")).or_else(|| of_missing(&self.wal_dir)));
         if members.len() != 1 {
             let urls = listed.map_or(&self.advertised_peer_urls, |listed| &listed.peer_ur_ls);

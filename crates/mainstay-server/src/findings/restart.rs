@@ -3,19 +3,31 @@
 use std::{
     fs,
     io::ErrorKind,
-    path::{Path, PathBuf},
+    path::Path,
+    sync::{Arc, Mutex, OnceLock},
 };
 
 use advice::{Advice, advice, mainstay};
-use doctor::{Finding, Kind, Weight};
+use config::Settings;
+use doctor::{Action, Finding, Kind, Step, Weight};
+use os::IgnorePoison;
+use telemetry::log;
 use usertext::escape::shell_path;
 
-/// The settings of this start that matter for the next.
+/// Why a member would not start with these settings.
+type Check = fn(&Settings) -> Vec<anyhow::Error>;
+
+/// Loads and checks the member's own arguments again, as `--check-config` would. The default is for a member without any.
 #[derive(Clone, Default)]
-pub(crate) struct NextStart {
-    forces_new_cluster: bool,
-    /// `--config-file` and what it held, unless it is a pipe, which cannot be read again.
-    file: Option<(PathBuf, Vec<u8>)>,
+pub(crate) struct NextStart(Option<Arc<State>>);
+
+struct State {
+    settings: Settings,
+    check: Check,
+    /// The reasons that the first check has found, although the member had just started: a pipe cannot be read twice, and a
+    /// program that embeds a member may change its settings.
+    known: OnceLock<Vec<String>>,
+    logged: Mutex<Vec<String>>,
 }
 
 fn finding(weight: Weight, what: String, why: &str, next: impl Into<Advice>) -> Finding {
@@ -31,44 +43,48 @@ fn finding(weight: Weight, what: String, why: &str, next: impl Into<Advice>) -> 
 }
 
 impl NextStart {
-    pub(crate) fn of(settings: &config::Settings) -> NextStart {
-        let path = settings.config_file.clone().filter(|path| path.is_file());
-        let file = path.and_then(|path| Some((path.clone(), usertext::read_file(&path).ok()?)));
-        NextStart { forces_new_cluster: settings.storage.force_new_cluster, file }
+    pub(crate) fn of(settings: &Settings, check: Check) -> NextStart {
+        NextStart(Some(Arc::new(State {
+            settings: settings.clone(),
+            check,
+            known: OnceLock::new(),
+            logged: Mutex::default(),
+        })))
     }
 
     pub(super) fn examine(&self, has_peers: bool) -> Option<Finding> {
-        let mut forces_new_cluster = self.forces_new_cluster;
-        if let Some((path, held)) = &self.file
-            && usertext::read_file(path).ok().as_ref() != Some(held)
-        {
-            // The error may quote the file, and findings are public.
-            let Some(settings) = load(path) else {
-                let what = format!("{} has changed, and is no valid configuration", shell_path(path));
-                return Some(finding(
-                    Weight::Fail,
-                    what,
-                    "a restart would fail",
-                    "correct the file; do not restart the member before",
-                ));
-            };
-            forces_new_cluster = settings.storage.force_new_cluster;
+        let State { settings, check, known, logged } = self.0.as_deref()?;
+        let mut forces_new_cluster = settings.storage.force_new_cluster;
+        let mut reasons = match config::load_again(settings) {
+            Ok(config::Command::Start(mut next)) => {
+                forces_new_cluster = next.storage.force_new_cluster;
+                // The key's source is watched, and has a finding of its own.
+                next.encryption.take_if(|source| Some(&*source) == settings.encryption.as_ref());
+                check(&next).iter().map(|error| format!("{error:#}")).collect()
+            }
+            Ok(config::Command::Help | config::Command::Version) => Vec::new(),
+            Err(error) => vec![error.reason()],
+        };
+        let known = known.get_or_init(|| reasons.clone());
+        reasons.retain(|reason| !known.contains(reason));
+        // The reasons may quote a file, and findings are public.
+        let before = std::mem::replace(&mut *logged.lock().ignore_poison(), reasons.clone());
+        for reason in reasons.iter().filter(|reason| !before.contains(reason)) {
+            log!(Warn, "this member would not start again", "error" => reason.as_str());
         }
-        (forces_new_cluster && has_peers).then(doctor::of_forced_start)
-    }
-}
-
-fn load(path: &Path) -> Option<Box<config::Settings>> {
-    let args = ["mainstay".to_owned(), format!("--config-file={}", path.display())];
-    let sources = config::Sources {
-        args: &args,
-        variables: &[],
-        read: &usertext::read_file,
-        default_host: &config::default_host,
-    };
-    match config::load(&sources) {
-        Ok(config::Command::Start(settings)) => Some(settings),
-        _ => None,
+        if reasons.is_empty() {
+            return (forces_new_cluster && has_peers).then(doctor::of_forced_start);
+        }
+        let invalid = finding(
+            Weight::Fail,
+            "the member's settings, or the files that they name, are no longer valid".into(),
+            "a restart would fail",
+            advice!(
+                "do not restart it yet; its log and `{}` with its flags say what to correct",
+                mainstay!("server --check-config")
+            ),
+        );
+        Some(Finding { cure: vec![Step::of(Action::FixSettings)], ..invalid })
     }
 }
 
@@ -99,12 +115,23 @@ mod tests {
                 && of_missing(dir.path()).is_none()
         );
         fs::write(&path, "force-new-cluster: true").unwrap();
-        let next = NextStart::of(&load(&path).unwrap());
+        let args = ["etcd".to_owned(), format!("--config-file={}", path.display())];
+        let sources = config::Sources {
+            args: &args,
+            variables: &[],
+            read: &usertext::read_file,
+            default_host: &|| Err(String::new()),
+        };
+        let Ok(config::Command::Start(settings)) = config::load(&sources) else { panic!("it does not load") };
+        let next = NextStart::of(&settings, crate::program::check_settings);
         assert!(next.examine(false).is_none());
         for (text, expected) in [
             ("force-new-cluster: true", Some(Weight::Warn)),
             ("name: a", None),
             ("name: [", Some(Weight::Fail)),
+            ("mainstay-audit-log: /no/such/directory/log", Some(Weight::Fail)),
+            ("backup-to: /b\nbackup-encrypt-to: /no/such/file", Some(Weight::Fail)),
+            ("nmae: a", None),
         ] {
             fs::write(&path, text).unwrap();
             assert_eq!(next.examine(true).map(|finding| finding.weight), expected, "{text}");

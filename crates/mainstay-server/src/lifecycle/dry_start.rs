@@ -17,6 +17,7 @@ pub fn check_settings(settings: &Settings) -> Vec<Error> {
     let checks = [
         planned(settings),
         log(settings),
+        audit_log(settings),
         // Both would report a missing object store.
         features::check(settings).and_then(|()| backups::plan(settings).map(drop)),
         key(settings),
@@ -48,13 +49,24 @@ fn initial_cluster(mut config: node::Config) -> Result<()> {
 fn log(settings: &Settings) -> Result<()> {
     for output in settings.log.outputs.iter().filter(|_| settings.log.rotation.is_none()) {
         if let LogOutput::File(name) = output {
-            let file = Path::new(".").join(name);
-            ensure!(
-                !file.is_dir() && file.parent().is_some_and(Path::is_dir),
-                "--log-outputs: {name} is not a file in a directory that exists"
-            );
+            can_be_file("--log-outputs", Path::new(name))?;
         }
     }
+    Ok(())
+}
+
+fn audit_log(settings: &Settings) -> Result<()> {
+    let file = settings.monitoring.audit.as_ref().and_then(|audit| audit.file.as_deref());
+    file.map_or(Ok(()), |file| can_be_file("--mainstay-audit-log", file))
+}
+
+fn can_be_file(flag: &str, name: &Path) -> Result<()> {
+    let file = Path::new(".").join(name);
+    ensure!(
+        !file.is_dir() && file.parent().is_some_and(Path::is_dir),
+        "{flag}: {} is not a file in a directory that exists",
+        name.display()
+    );
     Ok(())
 }
 

@@ -104,7 +104,7 @@ impl Prepared {
             backup: known,
             ignored,
             shared,
-            next_start: crate::findings::NextStart::of(&settings),
+            next_start: crate::findings::NextStart::of(&settings, super::dry_start::check_settings),
             embedded,
         };
         let mut repairs = 0;

@@ -59,6 +59,15 @@ fn a_configuration_is_judged_without_a_start() {
         ("ETCD_HEARTBEAT_INTERVAL=0", "", 1, "must be >0"),
         ("echo 'name: db1' > file;", "--config-file file", 0, "\"db1\""),
         ("echo 'backup-too: /b' > file;", "--config-file file", 1, "backup-too"),
+        ("echo 'quota-backend-byte: 1' > file;", "--config-file file", 1, "quota-backend-byte"),
+        ("echo 'encryption-key:' > file;", "--config-file file", 1, "encryption-key"),
+        ("echo 'backup-to:' > file;", "--config-file file", 1, "backup-to"),
+        ("echo 'wal-dir:' > file;", "--config-file file", 0, "is valid"),
+        (": > file;", "--config-file file", 1, "no settings"),
+        ("ETCD_BACKUP=/b", "", 1, "ETCD_BACKUP"),
+        ("MAINSTAY_BACKUP_TO=/b", "", 1, "ETCD_BACKUP_TO"),
+        ("ETCD_NAME= ETCD_SERVICE_HOST=a ETCD_PORT=tcp://a:1", "", 0, "is valid"),
+        ("", "--mainstay-audit-log none/log", 1, "--mainstay-audit-log"),
     ] {
         home.says(&format!("{before} mainstay server --check-config {flags}"), code, part);
     }

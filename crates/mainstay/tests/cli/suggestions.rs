@@ -1,5 +1,6 @@
 //! Every command that a message, a help page or the web page suggests must be accepted as it is printed. This test
-//! finds the commands in the sources, and passes them to the real parsers. Nothing is run.
+//! finds the commands in the sources, and passes them to the real parsers. Nothing is run. It also checks that commands are
+//! written with the macros of `advice`, which add the flags of the cluster.
 
 use std::{
     fs,
@@ -8,13 +9,25 @@ use std::{
 
 const PROGRAMS: [&str; 3] = ["mainstay ", "etcdctl ", "etcdutl "];
 
+/// Where no command may be a plain string.
+const TYPED: [&str; 4] =
+    ["programs/cli/src", "operations", "mainstay-server/src/findings", "server/webpage/assets"];
+
+/// Parts of those that still have some.
+const UNCONVERTED: [&str; 6] = [
+    "commands/backup/restore",
+    "commands/backup/undo/",
+    "commands/migrate",
+    "commands/recover/steps",
+    "commands/transfer",
+    "operations/backup/",
+];
+
 /// Texts that mention a command without asking the user to run it: the command, and the words after it.
 const MENTIONS: &[&str] = &[
     "mainstay recover apply` was interrupted",
     "mainstay recover apply` has left it",
-    "mainstay member add` printed",
     "mainstay cert user`\",",
-    "mainstay cert revoke` revoked",
     "mainstay apiserver\",",
     "mainstay repair\",",
     "mainstay encryption enable`",
@@ -49,7 +62,7 @@ fn suggested_commands_are_accepted() {
     let mut checked = 0;
     let mut refused = Vec::new();
     for file in files {
-        let text = messages(&fs::read_to_string(&file).expect("a source file"));
+        let text = spelled_out(&messages(&fs::read_to_string(&file).expect("a source file")));
         let is_help = file.iter().any(|part| part == "tree" || part == "table");
         for (command, rest) in commands(&text) {
             if NO_COMMANDS.iter().any(|text| rest.starts_with(text)) {
@@ -67,6 +80,61 @@ fn suggested_commands_are_accepted() {
     }
     assert!(checked > 150, "only {checked} commands were found");
     assert!(refused.is_empty(), "complete these commands, or add them to MENTIONS:\n{}", refused.join("\n"));
+}
+
+#[test]
+fn commands_are_printed_only_through_their_type() {
+    let mut files = Vec::new();
+    for dir in TYPED {
+        sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(dir), &mut files);
+    }
+    assert!(files.len() > 200, "only {} files were found", files.len());
+    // Help pages are printed before a cluster is chosen, and the page's HTML before any script has run. `text.js` has the page's
+    // own functions for commands.
+    files.retain(|file| {
+        !file.iter().any(|part| ["tree", "tree.rs", "index.html", "text.js"].iter().any(|name| part == *name))
+    });
+    files.retain(|file| !UNCONVERTED.iter().any(|part| file.to_string_lossy().contains(part)));
+    let mut found = Vec::new();
+    for file in files {
+        let text = messages(&fs::read_to_string(&file).expect("a source file"));
+        found.extend(
+            untyped(&text, file.extension().is_some_and(|end| end == "rs"))
+                .iter()
+                .map(|line| format!("{}: {line}", file.display())),
+        );
+    }
+    assert!(found.is_empty(), "write these with `advice::mainstay!`:\n{}", found.join("\n"));
+}
+
+/// The program's name before a word, and in Rust each `local!` whose command needs a cluster.
+fn untyped(text: &str, is_rust: bool) -> Vec<&str> {
+    let line = |at: usize| text[at..].lines().next().unwrap_or_default();
+    let mut found: Vec<&str> = text.match_indices("mainstay ").map(|(at, _)| line(at)).collect();
+    found.retain(|line| {
+        !line.starts_with("mainstay =") && !NO_COMMANDS.iter().any(|text| line.starts_with(text))
+    });
+    let locals = text.split("local!(").skip(1).filter_map(|rest| rest.split('"').nth(1));
+    found.extend(locals.filter(|line| is_rust && advice::Command::new((*line).to_owned()).needs_cluster()));
+    found
+}
+
+#[test]
+fn a_command_in_a_string_is_found() {
+    let source =
+        r#"say("then:\n  mainstay del k\n"); local!("del k"); mainstay!("del k"); local!("context list")"#;
+    assert_eq!(untyped(&messages(source), true), ["mainstay del k", "del k"]);
+}
+
+/// Turns the macros and the page's functions into the commands that they print.
+fn spelled_out(text: &str) -> String {
+    let mut text = text.replace("!(\n\"", "!(\"");
+    for name in ["mainstay", "local"] {
+        for (call, quote) in [("!(", '"'), ("(", '\''), ("(", '`')] {
+            text = text.replace(&format!("{name}{call}{quote}"), &format!("{quote}mainstay "));
+        }
+    }
+    text
 }
 
 #[test]
@@ -107,7 +175,11 @@ fn sources(dir: &Path, files: &mut Vec<PathBuf>) {
 fn messages(source: &str) -> String {
     let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     let mut text = String::new();
-    for line in product.lines().map(str::trim_start).filter(|line| !line.starts_with("//")) {
+    for line in product
+        .lines()
+        .map(str::trim_start)
+        .filter(|line| !["//", "/**", "* "].iter().any(|start| line.starts_with(start)))
+    {
         match line.strip_suffix('\\') {
             Some(begun) => text.push_str(begun),
             None => text.extend([line, "\n"]),

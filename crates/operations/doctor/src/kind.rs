@@ -91,7 +91,7 @@ table! {
     SettingIgnored "setting-ignored" Alerts "a setting for encryption, TLS or backups is misspelled, or has no effect";
     SettingsDiffer "settings-differ" Alerts "members have different request limits, quotas, or settings for the backup";
     CertificateUsage "certificate-usage" Alerts "a member's peer certificate lacks a usage, an address or an authority that its peers need";
-    RestartUnsafe "restart-unsafe" Alerts "a member's data directory is gone, its configuration file is no longer valid, or it still has `--force-new-cluster`";
+    RestartUnsafe "restart-unsafe" Alerts "a member's data directory is gone, its settings would no longer pass `--check-config`, unknown ones aside, or it still has `--force-new-cluster`";
     LogStalled "log-stalled" Alerts "an output of a member's log accepts no more lines";
     PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
     LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";
@@ -108,7 +108,7 @@ table! {
     SeparateClusters "separate-clusters" FoundByCommands "the endpoints belong to different clusters";
     LocalAddress "local-address" FoundByCommands "a member advertises an address that only its own machine reaches";
     OpenAccess "open-access" FoundByCommands "clients are served without TLS, or without a login";
-    UnsafeRelease "unsafe-release" FoundByCommands "a member runs a release of etcd that can corrupt data (only `fleet`)";
+    UnsafeRelease "unsafe-release" FoundByCommands "a member runs a release of etcd that can corrupt data";
     Unchecked "unchecked" FoundByCommands "something could not be checked";
 }
 

@@ -8,6 +8,8 @@ use crate::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
 
 /// A member that is this many entries behind serves old data and cannot become the leader soon.
 const BEHIND: u64 = 5000;
+/// Releases of etcd that can corrupt data when they crash.
+const UNSAFE: [&str; 3] = ["3.5.0", "3.5.1", "3.5.2"];
 
 pub(crate) fn of_members(seen: &[Seen]) -> Vec<Finding> {
     let quorum = Quorum::of(seen);
@@ -17,6 +19,7 @@ pub(crate) fn of_members(seen: &[Seen]) -> Vec<Finding> {
     found.extend(seen.iter().filter_map(|one| of_lag(one, seen)));
     found.extend(of_voters(quorum.voters));
     found.extend(of_versions(seen));
+    found.extend(seen.iter().filter_map(of_unsafe_release));
     found.extend(of_addresses(seen));
     found
 }
@@ -216,6 +219,19 @@ fn of_versions(seen: &[Seen]) -> Option<Finding> {
         at: Vec::new(),
         why: "a cluster should do so only during an upgrade".into(),
         next: "finish the upgrade, or roll it back".into(),
+        cure: Vec::new(),
+    })
+}
+
+fn of_unsafe_release(one: &Seen) -> Option<Finding> {
+    let version = &one.report()?.version;
+    UNSAFE.contains(&version.as_str()).then(|| Finding {
+        kind: Kind::UnsafeRelease,
+        weight: Weight::Fail,
+        what: format!("{} runs {version}, which can corrupt data when it crashes", one.title()),
+        at: Vec::new(),
+        why: "it may then lack writes that it has acknowledged".into(),
+        next: "upgrade it to the newest release of 3.5, one member after the other".into(),
         cure: Vec::new(),
     })
 }

@@ -52,8 +52,9 @@ pub fn check_clear(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::new(format!(
-        "{} is encrypted: this command reads a snapshot (`etcdctl snapshot save`), or a copy of the data directory decrypted with `mainstay encryption disable DIRECTORY`",
-        path.display()
+        "{} is encrypted: this command reads a snapshot (`etcdctl snapshot save`), or a copy of the data directory decrypted with `{}`",
+        path.display(),
+        advice::local!("encryption disable DIRECTORY")
     )))
 }
 

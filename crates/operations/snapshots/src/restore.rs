@@ -96,8 +96,9 @@ impl Restore {
             );
         }
         if self.initial_cluster.contains("https://") {
-            log.warn(
-                "certificates that `mainstay cert revoke` revoked after this snapshot may work again; once the cluster runs, run `mainstay cert sync`",
+            // The restored cluster has no address yet.
+            let sync = advice::mainstay!("cert sync").render(&advice::Cluster::default());
+            log.warn(&format!("certificates that were revoked after this snapshot may work again; once the cluster runs, run `{sync}`"),
                 &[],
             );
         }

@@ -32,7 +32,7 @@ pub(crate) async fn look(seen: &[Seen], settings: &Settings) -> Vec<Finding> {
 
 /// Members with the validity of their certificates. Leaves out members without TLS, and those that do
 /// not answer.
-pub async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, Validity)> {
+async fn ends(members: &[Seen], settings: &Settings) -> Vec<(String, Validity)> {
     // Concurrently, because an unreachable machine takes the whole timeout.
     let mut asked = JoinSet::new();
     for (index, one) in members.iter().enumerate() {

@@ -12,7 +12,7 @@
 //! | whether a cluster that seems lost still runs | [`remains`] |
 
 pub mod backups;
-pub mod certificate;
+mod certificate;
 mod endpoints;
 mod error;
 mod examine;

@@ -33,8 +33,8 @@ pub struct Survey {
 /// Whether a tool has been allowed to stop a member, which is not back yet.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub enum Held {
-    #[default]
     /// No stop is held.
+    #[default]
     Nobody,
     /// That of the member with this id.
     Member(u64),
@@ -115,7 +115,9 @@ impl Survey {
 
     /// The findings with which the cluster is not healthy: those that alert, and what could not be asked.
     pub fn problems(&self) -> impl Iterator<Item = &Finding> {
-        self.found.iter().filter(|one| one.alerts() || one.kind == Kind::SeparateClusters || one.is_doubt())
+        self.found.iter().filter(|one| {
+            one.alerts() || matches!(one.kind, Kind::SeparateClusters | Kind::UnsafeRelease) || one.is_doubt()
+        })
     }
 
     /// Whether there is a finding of this kind.

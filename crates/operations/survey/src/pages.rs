@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Timeout for a page that is only displayed. It is short because `status` must also work while members are down.
-const DISPLAY_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const DISPLAY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What one member says.
 #[derive(Clone, Debug)]

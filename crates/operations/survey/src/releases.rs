@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 
 use client::Settings;
 use cmdline::text::shown;
-use doctor::{Metrics, Seen, states};
+use doctor::{Cause, Metrics, Seen, states};
+use proto::etcdserverpb as pb;
 use routes::Route;
 
-use crate::pages;
+use crate::{
+    pages::{self, DISPLAY_TIMEOUT},
+    roll,
+};
 
 /// The releases of members by their ids: `1.0.0`, `0.1` or `etcd`. Members whose metrics cannot be read are missing.
 #[derive(Clone, Debug, Default)]
@@ -20,9 +24,16 @@ impl Releases {
         Releases(known.map(|(one, report)| (one.id, shown(report.release.as_bytes()))).collect())
     }
 
-    /// Asks at these addresses. The metrics say whether they are those of the member with that id.
-    pub async fn ask_at(settings: &Settings, addresses: impl Iterator<Item = (u64, String)>) -> Releases {
-        let pages = pages::texts(settings, addresses, Route::Metrics).await;
+    /// Asks the members of this list, and does not wait long.
+    pub async fn ask(members: &[pb::Member], settings: &Settings) -> Releases {
+        let brief = Settings {
+            dial_timeout: DISPLAY_TIMEOUT,
+            request_timeout: Some(DISPLAY_TIMEOUT),
+            ..settings.clone()
+        };
+        let seen = roll::ask(members, &brief).await;
+        let running = seen.into_iter().filter(|one| matches!(one.cause(), None | Some(Cause::Denied)));
+        let pages = pages::texts(settings, running.map(|one| (one.id, one.endpoint)), Route::Metrics).await;
         let release = |(id, page): (u64, String)| {
             Some((id, shown(doctor::release_of(&Metrics::read(&page), id)?.as_bytes())))
         };

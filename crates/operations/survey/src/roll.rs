@@ -97,7 +97,8 @@ pub async fn ask(members: &[pb::Member], settings: &Settings) -> Vec<Seen> {
     ask_some(members, |_| true, settings).await
 }
 
-/// Like [`ask`], but asks only the members whose ids are `wanted`. A member without a client URL that leads to it alone is looked for at the endpoints.
+/// Like [`ask`], but asks only the members whose ids are `wanted`. A member without a client URL that leads to it
+/// alone is looked for at the endpoints.
 pub async fn ask_some(all: &[pb::Member], wanted: impl Fn(u64) -> bool, settings: &Settings) -> Vec<Seen> {
     let members: Vec<&pb::Member> = all.iter().filter(|member| wanted(member.id)).collect();
     let direct = all_at_once(
@@ -196,21 +197,23 @@ fn other_addresses<'a>(
 
 /// Why a member has answered at no address.
 async fn not_found(member: &pb::Member, is_shared: bool) -> Absence {
-    match member.client_ur_ls.first() {
-        Some(url) if is_shared => {
-            return Cause::Unreachable.because(format!("another member has its client URL {url}, too"));
-        }
+    let why = match member.client_ur_ls.first() {
+        Some(url) if is_shared => format!("another member has its client URL {url}, too"),
         Some(url) => return Cause::Unreachable.because(format!("another member answers at {url}")),
-        None => {}
-    }
-    // etcd up to 3.5.19 has not stored client URLs in its database, so a member that runs may lack them.
+        // etcd up to 3.5.19 has not stored client URLs in its database, so a member that runs may lack them.
+        None => "the cluster lists no client URL for it".to_owned(),
+    };
+    let is_new = member.name.is_empty() && member.client_ur_ls.is_empty();
     for endpoint in member.peer_ur_ls.iter().filter_map(|url| Endpoint::parse(url, false).ok()) {
-        match knock(&endpoint, BRIEF).await {
-            Err(error) if is_refusal(&error) || member.name.is_empty() => {}
-            _ => return Cause::Unreachable.because("the cluster lists no client URL for it"),
+        if !knock(&endpoint, BRIEF).await.is_err_and(|error| is_new || is_refusal(&error)) {
+            return Cause::Unreachable.because(why);
         }
     }
-    Cause::NotStarted.because("not started")
+    if is_new {
+        Cause::NotStarted.because("not started")
+    } else {
+        Cause::Stopped.because("nothing listens at its peer URL")
+    }
 }
 
 /// What answers at an address.

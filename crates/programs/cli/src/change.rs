@@ -77,7 +77,9 @@ impl Plan {
         // The connections stay alive while the user thinks.
         let answer = tokio::task::spawn_blocking(|| io::stdin().lines().next()?.ok()).await;
         match answer.ok().flatten().as_deref().map(str::trim) {
-            Some("y" | "Y" | "yes") => Ok(Some(Goal::new())),
+            Some(word) if ["y", "yes"].iter().any(|yes| word.eq_ignore_ascii_case(yes)) => {
+                Ok(Some(Goal::new()))
+            }
             _ => Err(Failed::new("not done")),
         }
     }

@@ -102,7 +102,8 @@ impl Context {
             }
         }
         let name = flags.get(flag::OUTPUT);
-        let format = Format::from_name(name).ok_or_else(|| {
+        let is_raw = name == Format::RAW && path == ["get"];
+        let format = Format::from_name(if is_raw { "" } else { name }).ok_or_else(|| {
             Failed::misused(format!("--output has no format {name:?}"))
                 .next(format!("one of {}", Format::NAMES.join(", ")))
         })?;
@@ -147,6 +148,13 @@ impl Context {
         self.named()
             .map(|entry| format!("context {}: ", output::shown(entry.name.as_bytes())))
             .unwrap_or_default()
+    }
+
+    /// Names the context on standard error, before a change that asks no question.
+    pub(crate) fn announce(&self) {
+        if let Some(entry) = self.named() {
+            output::eprint_text(&format!("In context {}:\n", output::shown(entry.name.as_bytes())));
+        }
     }
 
     /// Gives a flag a value that the command has found out.

@@ -115,7 +115,8 @@ impl From<survey::Error> for Failed {
     }
 }
 
-const TOO_LARGE: &str = "a smaller value; or a larger --max-request-bytes on every member";
+const TOO_LARGE: &str =
+    "a smaller value; or a larger --max-request-bytes on every member, whose default is 1572864";
 
 /// The remedy for a refusal.
 fn remedy(reason: Reason) -> Option<Advice> {

@@ -118,6 +118,7 @@ pub(crate) const STALE: Bool = Bool("stale");
 pub(crate) const STATE: Text = Text("state");
 /// For `mainstay demo`.
 pub const STAY: Bool = Bool("stay");
+pub(crate) const STDIN: Bool = Bool("stdin");
 pub(crate) const TIMEOUT: Period = Period("timeout");
 pub(crate) const TO: Text = Text("to");
 pub(crate) const TTL_TEXT: Text = Text("ttl");
@@ -125,6 +126,7 @@ pub(crate) const USER: Text = Text("user");
 pub(crate) const VALUE_SIZE: Size = Size("value-size");
 pub(crate) const VOTER: Bool = Bool("voter");
 pub(crate) const WAIT: Bool = Bool("wait");
+pub(crate) const WAIT_AT_MOST: Period = Period("wait");
 pub(crate) const WAL_DIR: Text = Text("wal-dir");
 pub(crate) const WATCHES: Text = Text("watches");
 pub(crate) const WITHIN: Int = Int("within");

@@ -147,6 +147,7 @@ pub fn run(words: &[String]) -> ExitCode {
         Err(code) => return code,
     };
     secrets::check(&call.path, &call.flags);
+    secrets::show_keys(&call.path, &call.flags, &call.args);
     let run = call.run;
     let context = match Context::new(call, variables()) {
         Ok(context) => context,

@@ -31,6 +31,8 @@ pub(crate) enum Format {
 }
 
 impl Format {
+    /// What `get` also takes: plain text, in which a value is exactly its bytes.
+    pub(crate) const RAW: &str = "raw";
     /// The names of the formats, for completion and errors.
     pub(crate) const NAMES: &[&str] = &["table", "json", "jsonl", "yaml", "name"];
 

@@ -26,6 +26,8 @@ pub(crate) struct Screen {
 const CELL_MIN: usize = 10;
 /// Number of spaces between two columns.
 const GAP: usize = 2;
+/// In a pipe, a wider cell does not widen its column, so that the output grows only with the data.
+const PADDED_MAX: usize = 120;
 
 impl Screen {
     /// A file, or a pipe to another program.
@@ -100,7 +102,11 @@ pub(crate) fn write_part(heads: &[&str], rows: &[Row], screen: Screen, widths: &
     let is_first = widths.is_empty();
     widths.resize(heads.len(), 0);
     for (column, (head, widest)) in heads.iter().zip(widths.iter_mut()).enumerate() {
-        let cells = rows.iter().filter_map(|row| row.cells.get(column)).map(|cell| width(cell));
+        let cells = rows
+            .iter()
+            .filter_map(|row| row.cells.get(column))
+            .map(|cell| width(cell))
+            .filter(|width| screen.width.is_some() || *width <= PADDED_MAX);
         *widest = cells.chain([width(head), *widest]).max().unwrap_or(0);
     }
     if let Some(room) = screen.width {
@@ -110,8 +116,8 @@ pub(crate) fn write_part(heads: &[&str], rows: &[Row], screen: Screen, widths: &
     let mut add = |cells: &[&str], tone: Option<(usize, Tone)>| {
         let last = cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
         for (at, (cell, width)) in cells[..last].iter().zip(widths.iter()).enumerate() {
-            let cell = cut(cell, *width);
-            let blanks = if at + 1 == last { 0 } else { width - cell.chars().count() + GAP };
+            let cell = cut(cell, if screen.width.is_some() { *width } else { usize::MAX });
+            let blanks = if at + 1 == last { 0 } else { width.saturating_sub(cell.chars().count()) + GAP };
             match tone {
                 Some((column, tone)) if column == at => text.push_str(&screen.paint(&cell, tone)),
                 _ => text.push_str(&cell),
@@ -180,6 +186,13 @@ mod tests {
     fn columns_stand_below_their_heads() {
         let text = write(&["KEY", "VALUE"], &[row("a", "1"), row("longer", "")], Screen::NONE);
         assert_eq!(text, "KEY     VALUE\na       1\nlonger\n");
+    }
+
+    #[test]
+    fn in_a_pipe_one_wide_cell_pads_no_other_row() {
+        let wide = "x".repeat(1000);
+        let text = write(&["KEY", "VALUE"], &[row("a", "1"), row(&wide, "2")], Screen::NONE);
+        assert_eq!(text, format!("KEY  VALUE\na    1\n{wide}  2\n"));
     }
 
     #[test]

@@ -98,7 +98,7 @@ fn parse(text: &str, now: Time, zone: &TimeZone) -> Result<Time, String> {
 }
 
 fn date(text: &str, here: ZonedDateTime) -> Option<Timestamp> {
-    let own_zone = here.strftime("%Z").to_string();
+    let (own_zone, offset) = (here.strftime("%Z").to_string(), here.strftime("%z").to_string());
     let mut words = Vec::new();
     for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
         // To GNU, a single letter is a military zone: `2x` would be two o'clock somewhere.
@@ -107,10 +107,18 @@ fn date(text: &str, here: ZonedDateTime) -> Option<Timestamp> {
             return None;
         }
         // Abbreviations such as CST and IST stand for several zones. `date` has printed the user's own.
-        words.extend((word != own_zone || ["UTC", "GMT"].contains(&word)).then_some(word));
+        words.push(if word == own_zone && !["UTC", "GMT"].contains(&word) { offset.as_str() } else { word });
     }
-    let text = Some(words.join(" "))
-        .filter(|text| text.contains(char::is_alphanumeric) && !text.contains(['/', '(']))?;
+    let text = Some(words.join(" ")).filter(|text| {
+        *text != offset && text.contains(char::is_alphanumeric) && !text.contains(['/', '('])
+    })?;
+    // Without a zone, a date with a year is in UTC, however it is spelled.
+    let is_year = |word: &&str| {
+        word.get(..4).is_some_and(|year| year.bytes().all(|byte| byte.is_ascii_digit()) && year >= "1970")
+            && (word.len() == 4 || word[4..].starts_with('-'))
+    };
+    let has_year = words.iter().any(is_year) && !text.ends_with("ago");
+    let here = if has_year { here.timestamp().to_zoned_datetime(TimeZone::UTC) } else { here };
     Some(parse_datetime::parse_datetime_at_date(here, text).ok()?.into_zoned()?.timestamp())
 }
 
@@ -175,6 +183,12 @@ mod tests {
             ("2027-01-03 09:48:00 UTC", "2027-01-03T09:48:00Z"),
             ("2027-01-03 10:48:00 +01:00", "2027-01-03T09:48:00Z"),
             ("2027-01-03 09:48", "2027-01-03T09:48:00Z"),
+            ("2027-01-03 09:48 am", "2027-01-03T09:48:00Z"),
+            ("2027-1-3 09:48", "2027-01-03T09:48:00Z"),
+            ("3 Jan 2027 09:48", "2027-01-03T09:48:00Z"),
+            ("3 Jan 09:48", "2027-01-03T08:48:00Z"),
+            ("09:48 CET", "2027-01-03T08:48:00Z"),
+            ("Sun Oct 25 02:30:00 CET 2026", "2026-10-25T01:30:00Z"),
         ];
         let read = cases.map(|(text, time)| (text, time, at_noon_in(BERLIN, text)));
         let wrong: Vec<_> = read.iter().filter(|(_, time, read)| read.as_deref() != Ok(time)).collect();

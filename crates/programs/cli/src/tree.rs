@@ -152,7 +152,7 @@ const INSTEAD: &[(&str, &str)] = &[
     ("auth", "mainstay etcdctl auth"),
     ("compaction", "mainstay compact"),
     ("config", "mainstay context list"),
-    ("defrag", "mainstay compact"),
+    ("defrag", "mainstay etcdctl defrag --cluster"),
     ("delete", "mainstay del KEY"),
     ("endpoint", "mainstay status, or mainstay health"),
     ("export", "mainstay kv export"),

@@ -63,12 +63,20 @@ pub(crate) fn apply(
         }
         if name.starts_with("ETCD_") {
             let variable = format!("{name}={}", shown(name, value));
-            notices.push(
-                Notice::warn("unrecognized environment variable").with("environment-variable", variable),
-            );
+            let notice =
+                Notice::warn("unrecognized environment variable").with("environment-variable", variable);
+            notices.push(Notice { is_ignored_setting: is_meant_as_setting(name, value), ..notice });
         }
     }
     wrong.map_or(Ok(()), |text| Err(EnvError::Value(text)))
+}
+
+/// An empty variable counts as unset. Kubernetes sets others for each service whose name begins with `etcd`, and etcd reads one
+/// more by itself.
+fn is_meant_as_setting(name: &str, value: &str) -> bool {
+    let is_of_service = ["_SERVICE_HOST", "_SERVICE_PORT", "_PORT_"].iter().any(|part| name.contains(part))
+        || name.ends_with("_PORT") && value.starts_with("tcp://");
+    !value.is_empty() && !is_of_service && name != "ETCD_UNSUPPORTED_ARCH"
 }
 
 /// A value for the log. Passwords are redacted, even those meant for other programs, such as container start scripts.

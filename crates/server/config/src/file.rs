@@ -38,7 +38,10 @@ pub(crate) enum FileError {
 pub(crate) fn parse(bytes: &[u8], notices: &mut Vec<Notice>) -> Result<Given, FileError> {
     let mut given = Given::default();
     let root = match read_yaml(bytes, notices)? {
-        Json::Null => return Ok(given),
+        Json::Null => {
+            notices.push(Notice::ignored("the configuration file has no settings"));
+            return Ok(given);
+        }
         Json::Object(root) => root,
         other => return Err(wrong_type(&other, "the configuration".into(), "map")),
     };
@@ -57,7 +60,7 @@ pub(crate) fn parse(bytes: &[u8], notices: &mut Vec<Notice>) -> Result<Given, Fi
     warn_unknown(&root, "", &mut gone, notices);
     if !gone.is_empty() {
         let message = "settings of older releases in the configuration file are ignored; remove them";
-        notices.push(Notice::warn(message).with("keys", gone));
+        notices.push(Notice::ignored(message).with("keys", gone));
     }
     Ok(given)
 }
@@ -104,7 +107,8 @@ fn check_own_key(
         Json::Null if name.contains("encrypt") => flag.check_value(""),
         Json::Null => {
             notices.push(
-                Notice::warn("a key in the configuration file has no value; it is ignored").with("key", name),
+                Notice::ignored("a key in the configuration file has no value; it is ignored")
+                    .with("key", name),
             );
             Ok(())
         }
@@ -148,8 +152,8 @@ fn value(flag: &'static Flag, key: &'static str, json: &Json) -> Result<Value, F
             FileError::Value(reason) => FileError::Url { key, reason },
             other => other,
         }),
-        // An invalid size gets the error of any text in the place of a number.
-        (_, Json::String(text)) if flag.is_size => {
+        // An invalid size or duration gets the error of any text in the place of a number.
+        (kind, Json::String(text)) if flag.is_size || flag.is_own && kind == Kind::Duration => {
             flag.parse(text).or_else(|_| of_kind(flag.kind, key, json))
         }
         _ => of_kind(flag.kind, key, json),
@@ -195,12 +199,14 @@ fn warn_unknown(map: &Map<String, Json>, prefix: &str, gone: &mut Vec<String>, n
             Json::Object(children) if known_keys().any(|key| key.starts_with(&below)) => {
                 warn_unknown(children, &below, gone, notices);
             }
-            json if json.is_null() => {}
             json if GONE_KEYS.contains(&path.as_str()) || GONE.iter().any(|(name, _)| *name == path) => {
-                if !matches!(json, Json::Bool(false)) && !matches!(json.as_str(), Some("" | "off")) {
+                if !matches!(json, Json::Null | Json::Bool(false))
+                    && !matches!(json.as_str(), Some("" | "off"))
+                {
                     gone.push(path);
                 }
             }
+            Json::Null if known_keys().any(|key| key.starts_with(&below)) => {}
             _ => notices.push(unknown(path)),
         }
     }
@@ -210,7 +216,7 @@ fn warn_unknown(map: &Map<String, Json>, prefix: &str, gone: &mut Vec<String>, n
 fn unknown(path: String) -> Notice {
     let named = table::settings().find(|flag| flag.name == path).and_then(|flag| flag.key);
     let meant = named.or_else(|| spelling::nearest(&path, known_keys()));
-    let notice = Notice::warn("unknown key in the configuration file; it is ignored").with("key", path);
+    let notice = Notice::ignored("unknown key in the configuration file; it is ignored").with("key", path);
     match meant {
         Some(key) => notice.with("did-you-mean", key),
         None => notice,

@@ -47,6 +47,7 @@ pub(crate) fn find(
         }
     }
     found.extend(misspelled_variables(settings, variables));
+    found.extend(with_prefix_of_commands(settings, variables));
     found.extend(notices.iter().filter_map(misspelled_key));
     let listeners = &settings.listeners;
     let for_clients: Vec<Url> = [&listeners.client[..], &listeners.client_http].concat();
@@ -71,6 +72,19 @@ fn misspelled_variables(settings: &Settings, variables: &[(String, String)]) -> 
     let found = unknown.filter_map(|(name, _)| {
         let meant = spelling::nearest(name, missing.iter().map(String::as_str))?;
         Some(misspelled(name, meant))
+    });
+    found.collect()
+}
+
+/// Commands take variables that begin with `MAINSTAY_`, and members do not. Those for TLS may well be meant for commands.
+fn with_prefix_of_commands(settings: &Settings, variables: &[(String, String)]) -> Vec<Ignored> {
+    let missing = table::settings().filter(|flag| {
+        ["encryption-", "backup-"].iter().any(|part| flag.name.starts_with(part))
+            && !settings.is_given(flag.name)
+    });
+    let found = missing.filter_map(|flag| {
+        let given = cmdline::variable_name("MAINSTAY", flag.name);
+        usertext::value_of(variables, &given).map(|_| misspelled(&given, &variable(flag.name)))
     });
     found.collect()
 }
@@ -116,7 +130,8 @@ mod tests {
     #[test]
     fn only_settings_that_would_protect_something_are_found() {
         let tls = "--cert-file=c --key-file=k --advertise-client-urls=http://a:1 --listen-client-urls";
-        let cases: [(&str, &str, &[&str]); 10] = [
+        let cases: [(&str, &str, &[&str]); _] = [
+            ("MAINSTAY_BACKUP_TO=/b MAINSTAY_CERTS_DIR=c", "", &["MAINSTAY_BACKUP_TO"]),
             ("--config-file=f ETCD_ENCRYPTION_KEY_FILE=k ETCD_NAME=a", "", &["ETCD_ENCRYPTION_KEY_FILE"]),
             ("--config-file=f --backup-to=/b --name=a", "", &["--backup-to"]),
             ("--config-file=f --backup-to=/b ETCD_CERT_FILE=", "backup-to: /b", &[]),

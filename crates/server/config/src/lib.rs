@@ -35,7 +35,7 @@ pub use effect::Effect;
 pub use flag::{Flag, Kind};
 pub use gates::{GATES, Gate, GateFacts, Gates, Stage};
 pub use help::{flags_help, flags_page, status_section, usage};
-pub use load::{Command, LoadError, Sources, default_host, load, source_address};
+pub use load::{Command, LoadError, Sources, default_host, load, load_again, source_address};
 pub use notice::{Notice, Severity};
 pub use settings::{
     Audit, Auth, AutoCompaction, Backup, Checks, Cluster, ClusterState, Compaction, Discovery,

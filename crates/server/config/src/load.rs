@@ -63,6 +63,16 @@ pub enum LoadError {
     },
 }
 
+impl LoadError {
+    /// The reason in one line.
+    pub fn reason(&self) -> String {
+        match self {
+            LoadError::Usage(text) | LoadError::Plain(text) => text.clone(),
+            LoadError::Logged { notices, .. } => notices.last().map(Notice::line).unwrap_or_default(),
+        }
+    }
+}
+
 /// Reads and checks the configuration. The notices must be logged in order, even if there is an error.
 ///
 /// # Errors
@@ -106,7 +116,25 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
     let mut settings = finish(values, from_file.then_some(path), sources, notices, running)?;
     settings.config_file = from_file.then(|| path.into());
     settings.ignored = ignored::find(&settings, from_file, &argv.names, sources.variables, &settings.notices);
+    settings.origin = (sources.args.to_vec(), sources.variables.to_vec()).into();
     Ok(Command::Start(Box::new(settings)))
+}
+
+/// What a start with the same arguments and variables would load now.
+///
+/// # Errors
+/// As [`load`].
+pub fn load_again(settings: &Settings) -> Result<Command, LoadError> {
+    let (args, variables) = settings.origin.expose();
+    // Reading a pipe again could wait for ever.
+    let read = |path: &Path| {
+        if std::fs::metadata(path)?.is_file() {
+            usertext::read_file(path)
+        } else {
+            Err(io::Error::other("it is not a regular file"))
+        }
+    };
+    load(&Sources { args, variables, read: &read, default_host: &default_host })
 }
 
 enum Refusal {

@@ -26,6 +26,8 @@ pub struct Notice {
     pub message: String,
     /// The fields.
     pub fields: Vec<(&'static str, Value)>,
+    /// Whether it says that a setting is ignored. A member starts anyway, but the check of a configuration fails.
+    pub is_ignored_setting: bool,
 }
 
 impl Notice {
@@ -41,6 +43,12 @@ impl Notice {
         Notice::new(Severity::Warn, message.into())
     }
 
+    /// Creates a warning about a setting that is ignored.
+    #[track_caller]
+    pub(crate) fn ignored(message: impl Into<String>) -> Notice {
+        Notice { is_ignored_setting: true, ..Notice::warn(message) }
+    }
+
     /// Creates a notice with the reason why the process exits.
     #[track_caller]
     pub fn fatal(message: impl Into<String>) -> Notice {
@@ -49,7 +57,21 @@ impl Notice {
 
     #[track_caller]
     fn new(severity: Severity, message: String) -> Notice {
-        Notice { caller: Location::caller(), severity, message, fields: Vec::new() }
+        Notice {
+            caller: Location::caller(),
+            severity,
+            message,
+            fields: Vec::new(),
+            is_ignored_setting: false,
+        }
+    }
+
+    /// Its error, or else its message and its fields, for a terminal.
+    pub fn line(&self) -> String {
+        let error =
+            self.fields.iter().find(|(name, _)| *name == "error").and_then(|(_, value)| value.as_str());
+        let fields: String = self.fields.iter().map(|(name, value)| format!(" {name}={value}")).collect();
+        error.map_or_else(|| format!("{}{fields}", self.message), str::to_owned)
     }
 
     /// Adds a field.

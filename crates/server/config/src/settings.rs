@@ -13,6 +13,8 @@ mod validate;
 
 use std::{path::PathBuf, time::Duration};
 
+use usertext::secret::Secret;
+
 use crate::{gates::Gates, notice::Notice, url::Url, values::Values};
 
 pub use self::{
@@ -76,9 +78,13 @@ pub struct Settings {
     pub ignored: Vec<Ignored>,
     /// The file that the settings are from.
     pub config_file: Option<PathBuf>,
+    /// The arguments and the variables that it was loaded from.
+    pub(crate) origin: Secret<Origin>,
     /// The values of all flags.
     pub(crate) values: Values,
 }
+
+pub(crate) type Origin = (Vec<String>, Vec<(String, String)>);
 
 /// A setting that does not do what it was given for.
 #[derive(Clone, Debug, PartialEq, Eq)]

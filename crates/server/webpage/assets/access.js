@@ -5,7 +5,7 @@ import { endOf, fromTyped } from './bytes.js';
 import { empty, h, heading, show } from './dom.js';
 import { below } from './ranges.js';
 import { covers, permissionsOf, ROOT, rolesOf } from './rights.js';
-import { plain, prose, spanText } from './text.js';
+import { mainstay, plain, prose, spanText, ticked } from './text.js';
 
 /** @typedef {import('./rights.js').Permission} Permission */
 
@@ -23,7 +23,7 @@ export async function access(main, _path, signal) {
   if (!status.enabled) {
     show(main, title('Authentication is disabled: every client that can connect may read and write all keys.'),
       empty('To restrict access', prose('Require client certificates with `--certs-dir` or `--client-cert-auth`. To limit what each client may do, '
-        + 'add users and roles, and run `mainstay etcdctl auth enable`.')));
+        + `add users and roles, and run ${ticked(mainstay('etcdctl auth enable'))}.`)));
     return;
   }
   const me = session()?.user;

@@ -5,7 +5,7 @@ import { news, view } from './cluster.js';
 import { commands, shellWord } from './commands.js';
 import { cards, fact, h, heading, part, repeat, show } from './dom.js';
 import { backupState } from './state.js';
-import { counted, number, plain, prose, sentence, size, time, when, withMoments } from './text.js';
+import { counted, local, mainstay, number, plain, prose, sentence, size, ticked, time, when, withMoments } from './text.js';
 
 /** @typedef {import('./cluster.js').Answer} Answer */
 /** Times are in milliseconds since 1970, by the clock of the member. */
@@ -34,7 +34,7 @@ const PERIOD = 5000;
 /** @type {Answer} */
 const UNREAD = { verdict: 'unknown', headline: 'the backup has not been read yet', details: [], next: '' };
 /** @type {Answer} */
-const UNKNOWN = { verdict: 'unknown', headline: 'the state of the backup cannot be read from this member', details: [], next: 'run `mainstay backup show --from LOCATION`' };
+const UNKNOWN = { verdict: 'unknown', headline: 'the state of the backup cannot be read from this member', details: [], next: `run ${ticked(local('backup show --from LOCATION'))}` };
 /** Errors older than this many milliseconds are shown only until the backup has caught up. */
 const RECENT = 300_000;
 
@@ -119,12 +119,12 @@ function drawStock({ target, schedule, keep, writes, stock }) {
     h('h2', {}, 'What can be restored'),
     stock.spans.length === 0 ? h('p', { class: 'note' }, 'Nothing yet.') : table('What can be restored', ['From', 'Until', 'Revisions'], stock.spans.map(({ from, until, first, last }) => [
       from === null ? '' : when(from), until === null ? '' : when(until), first === last ? number(first) : `${number(first)} to ${number(last)}`])),
-    commands(['To bring deleted keys back, in the running cluster', 'mainstay undo --prefix PREFIX']),
+    commands(['To bring deleted keys back, in the running cluster', mainstay('undo --prefix PREFIX')]),
     h('p', { class: 'note' }, 'To restore any point in these periods to a new data directory:'),
-    command(`mainstay restore --from ${location} --at "10m ago" --data-dir DIRECTORY`),
+    command(local(`restore --from ${location} --at "10m ago" --data-dir DIRECTORY`)),
     h('h2', {}, 'The last drill'),
     stock.drill ? drawDrill(stock.drill) : h('p', { class: 'note' }, 'No drill has run yet. A drill restores the newest state into a scratch member, compares it with the cluster, and says how long that took:'),
-    command(`mainstay backup drill --to ${location}`),
+    command(local(`backup drill --to ${location}`)),
     h('h2', {}, 'Full backups', h('span', { class: 'count' }, `${counted(stock.count, 'backup')}, ${size(stock.bytes)}`)),
     stock.fulls.length > 0 && table('Full backups', ['Taken', 'Revision', 'Size', 'Checked'], stock.fulls.map(({ time: taken, revision, bytes, compared }) => [
       when(taken), number(revision), size(bytes), compared ? 'equal to the cluster' : 'intact'])),

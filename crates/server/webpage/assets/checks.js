@@ -3,7 +3,7 @@
 import { data } from './api.js';
 import { named } from './cluster.js';
 import { empty, h, heading, part, repeat, show, trouble } from './dom.js';
-import { counted, plain, prose, sentence } from './text.js';
+import { counted, mainstay, plain, prose, sentence, ticked } from './text.js';
 
 /** @typedef {{ id: string, weight: 'fail' | 'warn' | 'note', what: string, at: string[], why: string, next: string, alerts: boolean }} Finding */
 /** @typedef {{ found: Finding[] } | { error: string }} Result */
@@ -65,7 +65,7 @@ function drawFindings(result) {
   return [
     heading('Checks', found.length === 0 ? '' : `${counted(found.length, 'finding')}${found.length === 1 ? '' : ', the worst first'}.`),
     found.length === 0 ? empty('No problems found', 'Members, versions, disks, space and certificates were checked.') : h('ul', { class: 'findings' }, ...found.map(finding)),
-    h('p', { class: 'note' }, prose('`mainstay doctor` also compares the data of the members, and checks what only a client sees.')),
+    h('p', { class: 'note' }, prose(`${ticked(mainstay('doctor'))} also compares the data of the members, and checks what only a client sees.`)),
   ];
 }
 

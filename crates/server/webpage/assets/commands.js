@@ -2,7 +2,7 @@
 
 import { toText } from './bytes.js';
 import { h } from './dom.js';
-import { forCluster, plain } from './text.js';
+import { mainstay, plain } from './text.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 
@@ -21,12 +21,11 @@ export function argument(key) {
 }
 
 /**
- * Commands with their purposes. From `mainstay ui`, they name its cluster.
+ * Commands with their purposes.
  * @param {...[purpose: string, command: string]} rows
  */
 export function commands(...rows) {
-  return h('ul', { class: 'commands' }, ...rows.map(([purpose, command]) => {
-    const text = forCluster(command);
+  return h('ul', { class: 'commands' }, ...rows.map(([purpose, text]) => {
     const code = h('code', {}, plain(text));
     // Without TLS or localhost there is no clipboard, and the user copies the selection.
     const copy = () => {
@@ -44,5 +43,5 @@ export function ifDeleted(key, isPrefix) {
   if (word === null) return false;
   const keys = isPrefix ? `--prefix ${word}` : word;
   // The flag of undo takes the prefix as its value.
-  return commands(['If it was deleted, see when', `mainstay history ${keys}`], ['Bring it back', `mainstay undo ${keys.replace(/^--prefix -- /, '--prefix=')}`]);
+  return commands(['If it was deleted, see when', mainstay(`history ${keys}`)], ['Bring it back', mainstay(`undo ${keys.replace(/^--prefix -- /, '--prefix=')}`)]);
 }

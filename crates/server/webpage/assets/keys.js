@@ -8,7 +8,7 @@ import { empty, fact, h, put, show, trouble } from './dom.js';
 import { below, common, count, get, level } from './ranges.js';
 import { readable } from './rights.js';
 import { search } from './search.js';
-import { counted, keyLabel, keyText, number, plain, size, spanText } from './text.js';
+import { counted, keyLabel, keyText, mainstay, number, plain, size, spanText } from './text.js';
 import { about, comparable, isSecret, valueView } from './value.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
@@ -233,7 +233,7 @@ async function openKey(detail, key, signal) {
   const kind = h('p', { class: 'lead' });
   const word = argument(key);
   const change = word !== null && h('section', { 'aria-label': 'Commands' }, h('h3', {}, 'In a terminal'),
-    commands(['Write the value in a file', `mainstay put --if-revision ${pair.modified} ${word} < FILE`], ['Delete the key', `mainstay del ${word}`]));
+    commands(['Overwrite it with a file, and drop its lease', mainstay(`put --if-revision ${pair.modified} ${word} < FILE`)], ['Delete the key', mainstay(`del ${word}`)]));
   show(detail, back, title, kind, facts(pair), value, past, change);
   title.focus({ preventScroll: window.innerWidth > 800 });
   const open = async () => {

@@ -5,7 +5,7 @@ import { news, view } from './cluster.js';
 import { commands } from './commands.js';
 import { fact, h, part, show } from './dom.js';
 import { releaseOf, roleOf } from './overview.js';
-import { number, plain, prose, sentence, size, time } from './text.js';
+import { mainstay, number, plain, prose, sentence, size, time } from './text.js';
 
 /** @typedef {[name: string, value: string | false | null | undefined | 0][]} Rows those without a value are left out */
 
@@ -28,9 +28,9 @@ export async function member(main, [id = ''], signal) {
   const drawLists = lists.map((list) => part(list, (/** @type {Rows} */ rows) => (rows.some(([, value]) => value)
     ? [h('h2', {}, list.getAttribute('aria-label')), h('dl', { class: 'facts' }, ...rows.map(([name, value]) => !!value && fact(name, plain(value))))] : [])));
   const drawActions = part(actions, (/** @type {{ name: string, learner: boolean }} */ { name, learner }) => [h('h2', {}, 'In a terminal'), commands(
-    ['Check whether it may be stopped', `mainstay member ok-to-stop ${name}`],
-    learner ? ['Give it a vote', `mainstay member promote ${name}`] : ['Make it the leader', `mainstay member lead ${name}`],
-    ['Remove it', `mainstay member remove ${name}`])]);
+    ['Check whether it may be stopped', mainstay(`member ok-to-stop ${name}`)],
+    learner ? ['Give it a vote', mainstay(`member promote ${name}`)] : ['Make it the leader', mainstay(`member lead ${name}`)],
+    ['Remove it', mainstay(`member remove ${name}`)])]);
   const draw = () => {
     const now = view();
     const one = now && 'members' in now ? now.members.find((other) => other.id === id) : undefined;

@@ -1,6 +1,6 @@
 // Derives the state of the cluster from the figures of its members: the current situation, and what to do about it.
 
-import { counted, sentence } from './text.js';
+import { counted, local, mainstay, sentence, ticked } from './text.js';
 
 /** @typedef {import('./cluster.js').Answer} Answer */
 /** @typedef {import('./cluster.js').Member} Member */
@@ -18,9 +18,9 @@ import { counted, sentence } from './text.js';
 /** @typedef {{ voters: Member[], down: Member[], needed: number, spare: number }} Quorum `spare` is negative if too few voters answer */
 
 const RESTART = 'Read the log of each member that is down, and start it again.';
-const REPLACE = 'If its data directory is lost, start it with `--replace-lost-member`. If its machine is lost, run `mainstay member remove NAME` and join a new member.';
+const replacement = () => `If its data directory is lost, start it with \`--replace-lost-member\`. If its machine is lost, run ${ticked(mainstay('member remove NAME'))} and join a new member.`;
 const CHECK_NETWORK = 'If no leader is elected within a few seconds, check the network between the peer URLs of the members.';
-const ADD = 'For production, add members until there are three: `mainstay server --join ADDRESS --data-dir DIRECTORY` on other machines.';
+const ADD = `For production, add members until there are three: ${ticked(local('server --join ADDRESS --data-dir DIRECTORY'))} on other machines.`;
 
 /** The state while the member that serves the page cannot be reached. @type {Summary} */
 export const LOST = {
@@ -28,7 +28,7 @@ export const LOST = {
   word: 'No answer',
   title: 'This member does not answer',
   detail: 'The state of the cluster is unknown. The page retries every second.',
-  next: ['Check that this member runs, and read its log.', '`mainstay status --endpoints ADDRESS` shows what another member sees.'],
+  next: ['Check that this member runs, and read its log.', `${ticked(local('status --endpoints ADDRESS'))} shows what another member sees.`],
 };
 
 /**
@@ -40,7 +40,7 @@ export const lostLocally = (why) => ({
   ...LOST,
   title: 'The cluster cannot be read',
   detail: why,
-  next: ['Check that `mainstay ui` still runs, and open the whole address that it has printed.', '`mainstay status` says why members do not answer.'],
+  next: [`Check that ${ticked(local('ui'))} still runs, and open the whole address that it has printed.`, `${ticked(mainstay('status'))} says why members do not answer.`],
 });
 
 /** @type {Record<string, [Tone, string]>} */
@@ -115,7 +115,7 @@ function withoutQuorum(quorum, leader) {
     const next = [
       'Start the members that are down, each with its own data directory. Nothing is lost then.',
       'If they are running, this member is cut off from them, and they may work without it. Check the network between the peer URLs.',
-      'If they are lost for good, `mainstay recover plan` shows how to continue with the rest.',
+      `If they are lost for good, ${ticked(mainstay('recover plan'))} shows how to continue with the rest.`,
     ];
     return { tone: 'bad', word: 'No quorum', title: 'Nothing can be written through this member', detail: `${silent(down)}. ${rule(quorum)}`, next };
   }
@@ -133,12 +133,12 @@ function withoutQuorum(quorum, leader) {
 function alarmed(members) {
   const alarms = members.flatMap((member) => member.facts?.alarms ?? []).map(({ kind }) => kind);
   if (alarms.includes('CORRUPT')) {
-    const next = ['`mainstay doctor` compares the members and names the one that differs.', 'It also says whether that member can be replaced without a loss. Keep every data directory until then.'];
+    const next = [`${ticked(mainstay('doctor'))} compares the members and names the one that differs.`, 'It also says whether that member can be replaced without a loss. Keep every data directory until then.'];
     return { tone: 'bad', word: 'Corrupt', title: 'The members have different data', detail: 'Reads and writes are refused until the corrupt member is replaced.', next };
   }
   if (!alarms.includes('NOSPACE')) return null;
   const next = [
-    '`mainstay doctor` says whether old revisions fill it. If so, `mainstay compact` removes them and clears the alarm.',
+    `${ticked(mainstay('doctor'))} says whether old revisions fill it. If so, ${ticked(mainstay('compact'))} removes them and clears the alarm.`,
     'Otherwise delete keys or raise `--quota-backend-bytes` first.',
   ];
   return { tone: 'bad', word: 'Read-only', title: 'The database is full', detail: 'Only reads and deletes work.', next };
@@ -153,7 +153,7 @@ function alarmed(members) {
 function unsafe(backup, degraded) {
   const kept = backupState(backup);
   if (kept.tone === 'good' || (kept.tone === 'warn' && degraded)) return null;
-  const next = backup.next === '' ? '`mainstay backup verify --from LOCATION` reads the whole backup and reports what is wrong.' : `${sentence(backup.next)}.`;
+  const next = backup.next === '' ? `${ticked(mainstay('backup verify --from LOCATION'))} reads the whole backup and reports what is wrong.` : `${sentence(backup.next)}.`;
   return { ...kept, detail: degraded ? `${degraded.title}. ${degraded.detail}` : 'Reads and writes work.', next: [next, ...degraded?.next ?? []] };
 }
 
@@ -171,12 +171,12 @@ function impaired(quorum, members, leader) {
   if (down.length > 0) {
     const left = spare - voters.filter(({ facts }) => facts && (facts.leader !== leader || facts.disk_stalled)).length;
     const margin = left <= 0 ? 'One more failure stops the cluster.' : `The cluster can lose ${counted(left, 'more member')}.`;
-    return degraded(silent(down), `Reads and writes work. ${margin} ${rule(quorum)}`, RESTART, REPLACE);
+    return degraded(silent(down), `Reads and writes work. ${margin} ${rule(quorum)}`, RESTART, replacement());
   }
   const stalled = voters.filter(({ facts }) => facts?.disk_stalled);
   if (stalled.length > 0) {
     return degraded(about(stalled, 'has a stalled disk', 'have stalled disks'), 'Writes wait unless a quorum has disks that work.',
-      'Check the disk of the data directory, and what else uses it. `mainstay bench disk DIRECTORY` measures it.');
+      `Check the disk of the data directory, and what else uses it. ${ticked(local('bench disk DIRECTORY'))} measures it.`);
   }
   const apart = voters.filter(({ facts }) => facts && facts.leader !== leader);
   if (apart.length > 0) {
@@ -186,7 +186,7 @@ function impaired(quorum, members, leader) {
   const keyless = members.filter(({ facts }) => facts?.encryption?.key?.problem);
   if (keyless.length === 0) return null;
   return degraded(about(keyless, 'has a problem with its encryption key', 'have problems with their encryption keys'), 'Reads and writes work, but a restart may fail.',
-    'Do not restart the member before this is fixed. Its log has the reason, and `mainstay encryption status` shows the keys.');
+    `Do not restart the member before this is fixed. Its log has the reason, and ${ticked(mainstay('encryption status'))} shows the keys.`);
 }
 
 /**
@@ -214,7 +214,7 @@ function unchecked(members, findings) {
   const doubt = findings.find(({ id, weight }) => ['unchecked', 'separate-clusters'].includes(id) && weight !== 'note');
   if (unknown.length === 0 && !doubt) return null;
   const title = unknown.length > 0 ? about(unknown, 'cannot be asked from here', 'cannot be asked from here') : 'Not everything could be checked';
-  return { tone: 'warn', word: 'Unknown', title, detail: `${sentence(unknown[0]?.unknown ?? doubt?.what ?? '')}.`, next: [`${sentence(doubt?.next ?? '`mainstay doctor` has the details')}.`] };
+  return { tone: 'warn', word: 'Unknown', title, detail: `${sentence(unknown[0]?.unknown ?? doubt?.what ?? '')}.`, next: [`${sentence(doubt?.next ?? `${ticked(mainstay('doctor'))} has the details`)}.`] };
 }
 
 /**

@@ -39,11 +39,17 @@ export function plain(text, lines = false) {
   return fragment;
 }
 
-/** The start of a command for this cluster. `mainstay ui` adds its context. */
-export const program = { words: 'mainstay' };
+/** The start of a command for this cluster. `mainstay ui` adds its flags, which differ for etcdctl. */
+export const program = { words: 'mainstay', etcdctl: 'mainstay etcdctl' };
 
-/** @param {string} command */
-export const forCluster = (command) => (/^\w+ (server|cert|restore|etcdutl|repair|-)|^[^']* --endpoints /.test(command) ? command : command.replace(/^mainstay(?= )/, () => program.words));
+/** A command for this cluster. @param {string} line what follows the program's name */
+export const mainstay = (line) => (line.startsWith('etcdctl ') ? program.etcdctl + line.slice('etcdctl'.length) : `${program.words} ${line}`);
+
+/** A command that needs no cluster, or names its own. @param {string} line */
+export const local = (line) => ['mainstay', line].join(' ');
+
+/** Marks a command for {@link prose}. @param {string} command */
+export const ticked = (command) => `\`${command}\``;
 
 /**
  * A message in which commands and flags are enclosed in backticks.
@@ -51,7 +57,7 @@ export const forCluster = (command) => (/^\w+ (server|cert|restore|etcdutl|repai
  */
 export function prose(text) {
   const fragment = document.createDocumentFragment();
-  fragment.append(...text.split(/`([^`]+)`/).map((piece, place) => (place % 2 === 0 ? plain(piece) : h('code', { class: 'inline' }, plain(forCluster(piece))))));
+  fragment.append(...text.split(/`([^`]+)`/).map((piece, place) => (place % 2 === 0 ? plain(piece) : h('code', { class: 'inline' }, plain(piece)))));
   return fragment;
 }
 

@@ -58,8 +58,8 @@ fn a_certificate_gets_only_the_roles_that_were_named() {
 fn advice_is_quoted_and_documents_are_escaped() {
     let setup = Setup::without_users(Security::CertsDir, 1);
     for (args, advice) in [
-        (&["get", "$(id)"][..], "mainstay get --prefix '$(id)'\n"),
-        (&["get", "a\u{202e}"], r"mainstay get --prefix $'a\342\200\256'"),
+        (&["get", "$(id)"][..], " get --prefix '$(id)'\n"),
+        (&["get", "a\u{202e}"], r" get --prefix $'a\342\200\256'"),
         (&["cert", "user", "a;id"], "/a;id.key' status\n"),
         (&["cert", "user", "b;id"], "--user 'b;id'\n"),
         (&["cert", "member", "c;id", "localhost"], "--name 'c;id'\n"),

@@ -79,7 +79,7 @@ func TestUndoNeedsRoomUnderLimits(t *testing.T) {
 	var said string
 	for _, flag := range []string{"--dry-run", "--yes"} {
 		said = tenant.saysAll(1, append(undo, flag), `"app/" has 6`, "its limit is 1.0 MB", "--keys 5000 app/\n")
-		if strings.Contains(said, "--each") || strings.Contains(said, "mainstay compact") {
+		if strings.Contains(said, "--each") || strings.Contains(said, " compact`") {
 			t.Error(said)
 		}
 		tenant.says(0, "0\n", "get", "--prefix", "app/", "--count")
@@ -115,7 +115,7 @@ func TestUndoNeedsRoomInDatabase(t *testing.T) {
 		u.run(0, "etcdctl", "--command-timeout=60s", "defrag")
 		said := u.saysAll(1, undo, "but its quota is 4.8 MB", "--quota-backend-bytes ")
 		equal(t, len(u.keys("app/", "app0")), 0)
-		equal(t, strings.Contains(said, "mainstay compact"), false)
+		equal(t, strings.Contains(said, " compact`"), false)
 		equal(t, strings.Contains(said, "do not compact"), true)
 
 		server.Kill()

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -14,13 +15,16 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/bbolt"
+
 	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
 const (
-	repository = "../../../.."
-	limit      = 2 * time.Minute
+	repository  = "../../../.."
+	limit       = 2 * time.Minute
+	contextFile = "MAINSTAY_CONTEXT_FILE=contexts.yaml"
 )
 
 // faults is the library that gives a member the faults of its machine.
@@ -101,11 +105,26 @@ func (c *cluster) newBackupKey(file string) string {
 
 func start(t *testing.T, s shape) *cluster {
 	c := prepare(t, s)
+	if s.lacksURLs {
+		c.last().program = etcd37
+	}
 	for _, m := range c.members {
 		c.launch(m)
 	}
 	for _, m := range c.members {
 		c.check(c.await(m))
+	}
+	if s.lacksURLs {
+		c.forgetURLs(c.last())
+	}
+	if s.hasContexts {
+		other := start(t, shape{voters: "m"})
+		file := []string{contextFile}
+		c.expect(append(file, other.root...), 0, "context add prod")
+		c.expect(append(file, c.root...), 0, "context add staging")
+		c.expect(file, 0, "context use prod")
+		c.root = []string{contextFile, "MAINSTAY_CONTEXT=staging"}
+		c.viewer = c.root
 	}
 	if s.hasLearner {
 		m := c.add(ours, []string{"--initial-cluster-state=existing"})
@@ -125,6 +144,32 @@ func start(t *testing.T, s shape) *cluster {
 	return c
 }
 
+// forgetURLs replaces a member of etcd by ours, on a database whose members have no client URLs. It publishes only its own again.
+func (c *cluster) forgetURLs(m *member) {
+	c.eventually(func() error {
+		return c.says(c.root, "member list --endpoints "+m.client, c.members[0].client, c.members[1].client, m.client)
+	})
+	_ = m.Stop(limit)
+	db, err := bbolt.Open(m.path("data/member/snap/db"), 0o600, nil)
+	c.check(err)
+	c.check(db.Update(func(tx *bbolt.Tx) error {
+		members, rows := tx.Bucket([]byte("members")), map[string][]byte{}
+		_ = members.ForEach(func(id, row []byte) error {
+			rows[string(id)] = regexp.MustCompile(`,"clientURLs":\[.*?\]`).ReplaceAll(row, nil)
+			return nil
+		})
+		var err error
+		for id, row := range rows {
+			err = errors.Join(err, members.Put([]byte(id), row))
+		}
+		return err
+	}))
+	c.check(db.Close())
+	m.program = ours
+	c.launch(m)
+	c.check(c.await(m))
+}
+
 func (c *cluster) add(program rune, flags []string) *member {
 	m := &member{name: fmt.Sprint("m", len(c.members)+1), program: program}
 	m.dir = c.path(m.name)
@@ -142,6 +187,9 @@ func (c *cluster) add(program rune, flags []string) *member {
 		"--listen-peer-urls=" + c.scheme + m.peer, "--initial-advertise-peer-urls=" + c.scheme + m.front,
 		"--listen-metrics-urls=http://" + m.metrics,
 	}, flags...)
+	if c.sharesURL && len(c.members) > 0 {
+		m.flags = append(m.flags, "--advertise-client-urls="+c.scheme+c.members[0].client)
+	}
 	if c.hasSecondPort {
 		m.flags = append(m.flags, "--listen-client-http-urls="+c.scheme+m.http)
 	}
@@ -213,6 +261,9 @@ func (c *cluster) httpFlag() string {
 
 func (c *cluster) fleetFile() []byte {
 	entry := map[string]string{"name": c.name, "endpoints": c.scheme + c.members[0].client}
+	if c.sharesURL {
+		entry["endpoints"] = c.join(func(m *member) string { return c.scheme + m.client })
+	}
 	if flag := strings.Fields(c.httpFlag()); len(flag) > 0 {
 		entry["http-endpoints"] = flag[1]
 	}

@@ -86,6 +86,7 @@ func (c *cluster) follow(s step) {
 		c.restart(m, slices.DeleteFunc(slices.Clone(c.named(s.Args[1]).flags), func(flag string) bool { return !isIt(flag) })...)
 	case "fix-settings":
 		m.env = nil
+		c.check(os.MkdirAll(m.path("audit"), 0o700))
 		c.restart(m)
 	case "fix-network":
 		if c.links.apart == m {

@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,7 +20,12 @@ type mishap struct {
 	act     func(*cluster, *member)
 	// endsStart is set if the member then runs on, but would end at its next start.
 	endsStart bool
+	// isSlow is set if members need many checks to notice it.
+	isSlow bool
 }
+
+// silencing are the mishaps after which a member answers nowhere.
+var silencing = []string{"crash", "hang", "majority-crash", "never-started"}
 
 func always(shape) bool        { return true }
 func threeOfOurs(s shape) bool { return s.hasThree() && s.isOurs() }
@@ -43,8 +49,8 @@ var mishaps = []mishap{
 		c.eventually(func() error { return c.says(c.root, "member add m9 "+c.scheme+"127.0.0.1:1 --voter", "added") })
 	}},
 	{name: "stalled-disk", finding: "disk-stalled", fits: threeOfOurs, act: fault("stalled")},
-	{name: "slow-disk", finding: "disk-slow", fits: shape.hasOurs, act: fault("slow")},
-	{name: "hung-directory", finding: "checks-stalled", fits: shape.hasOurs, act: fault("hung")},
+	{name: "slow-disk", finding: "disk-slow", fits: shape.hasOurs, act: fault("slow"), isSlow: true},
+	{name: "hung-directory", finding: "checks-stalled", fits: shape.hasOurs, act: fault("hung"), isSlow: true},
 	{name: "full-of-history", finding: "database-full", fits: func(s shape) bool { return !s.hasLearner }, act: fill(1)},
 	{name: "full-of-keys", finding: "database-full", fits: always, act: fill(1000)},
 	{name: "stale-alarm", finding: "corrupt", fits: func(s shape) bool { return threeOfOurs(s) && !s.hasTLS }, act: accuse},
@@ -61,6 +67,14 @@ var mishaps = []mishap{
 	{name: "key-deleted", finding: "encryption-key", fits: protected, endsStart: true, act: func(c *cluster, m *member) {
 		c.check(os.Remove(m.path("data.key")))
 	}},
+	{name: "log-directory-gone", finding: "restart-unsafe", fits: threeOfOurs, endsStart: true, act: func(c *cluster, m *member) {
+		if !slices.Contains(m.flags, auditFlag) {
+			c.check(os.Mkdir(m.path("audit"), 0o700))
+			c.restart(m, auditFlag)
+			c.eventually(c.isHealthy)
+		}
+		c.check(os.RemoveAll(m.path("audit")))
+	}},
 	{name: "half-a-certificate", finding: "tls-files", fits: secured, endsStart: true, act: func(c *cluster, m *member) {
 		c.check(os.Truncate(m.path("server.crt"), 300))
 		// Even before the member's next check.
@@ -73,6 +87,8 @@ var mishaps = []mishap{
 		c.authority.issue(c, m.path("peer"), "peer", serverOnly)
 	}},
 }
+
+const auditFlag = "--mainstay-audit-log=audit/log"
 
 func fault(file string) func(*cluster, *member) {
 	return func(c *cluster, m *member) { c.check(os.WriteFile(m.path(file), nil, 0o600)) }

@@ -4,6 +4,7 @@ package health
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -33,6 +34,12 @@ type shape struct {
 	hasUsers bool
 	// isProtected encrypts the members, and keeps an encrypted backup.
 	isProtected bool
+	// sharesURL lets all members advertise the client URL of the first, as when each advertises its own loopback address.
+	sharesURL bool
+	// lacksURLs gives the last member a database without the others' client URLs, as etcd up to 3.5.19 has written it.
+	lacksURLs bool
+	// hasContexts reaches the cluster by a context, while that of another cluster is the current one.
+	hasContexts bool
 }
 
 var shapes = []shape{
@@ -46,11 +53,17 @@ var shapes = []shape{
 	{name: "etcd", voters: "777"},
 	{name: "etcd-second-port", voters: "777", hasSecondPort: true},
 	{name: "few-rights", voters: "mmm", hasTLS: true, hasUsers: true},
+	{name: "shared-url", voters: "mmm", hasTLS: true, sharesURL: true},
+	{name: "no-urls", voters: "77m", lacksURLs: true},
+	{name: "two-contexts", voters: "mmm", hasContexts: true},
 }
 
-func (s shape) hasOurs() bool  { return strings.ContainsRune(s.voters, ours) }
-func (s shape) isOurs() bool   { return strings.Trim(s.voters, "m") == "" }
-func (s shape) hasThree() bool { return len(s.voters) >= 3 }
+func (s shape) hasOurs() bool { return strings.ContainsRune(s.voters, ours) }
+func (s shape) isOurs() bool  { return strings.Trim(s.voters, "m") == "" }
+
+// hidesMembers is whether a member that does not answer has no address at which its silence would show.
+func (s shape) hidesMembers() bool { return s.sharesURL || s.lacksURLs }
+func (s shape) hasThree() bool     { return len(s.voters) >= 3 }
 
 // TestShapes runs each command that reads or visits members on each shape.
 func TestShapes(t *testing.T) {
@@ -91,6 +104,18 @@ func TestShapes(t *testing.T) {
 			if s.hasUsers {
 				c.tenantsStayApart()
 			}
+			if s.hidesMembers() {
+				c.oneEndpointIsNoVerdict()
+			}
+			if s.hasContexts {
+				c.adviceReachesIt()
+			}
+			c.expect(c.root, 0, "backup now --to own-backup")
+			c.expect(nil, 0, "backup verify --from own-backup")
+			c.revocationIsChecked()
+			if s.hasThree() {
+				c.recoveryIsRefused()
+			}
 			for _, m := range c.members {
 				m.Kill()
 			}
@@ -113,6 +138,72 @@ func (c *cluster) holdIsRespected() {
 	}
 	c.expect(c.root, 0, "member ok-to-stop m1 --release")
 	c.expect(c.root, 0, "member remove m2 --dry-run")
+}
+
+// oneEndpointIsNoVerdict asks only the last member, through which some others cannot be found.
+func (c *cluster) oneEndpointIsNoVerdict() {
+	only := " --endpoints " + c.scheme + c.last().client
+	out := c.expect(c.root, 0, "status"+only, "unknown ·", "not known")
+	if strings.Contains(out, "member remove") || strings.Contains(out, "recover plan") {
+		c.Errorf("members that run are taken for lost: %s", out)
+	}
+	c.expect(c.root, 3, "member ok-to-stop m1"+only)
+}
+
+// adviceReachesIt pastes a suggested command into a shell whose current context is another cluster.
+func (c *cluster) adviceReachesIt() {
+	shell := []string{contextFile}
+	for _, user := range [][]string{shell, c.root} {
+		c.expect(user, 0, "quota set rival/ --keys 1")
+	}
+	c.expect(c.root, 0, "put mine 1")
+	out := c.expect(c.root, 0, "del --prefix m --dry-run")
+	pasted := regexp.MustCompile("`mainstay ([^`]*)`").FindStringSubmatch(out)
+	if pasted == nil {
+		c.Fatalf("no command is suggested: %s", out)
+	}
+	c.expect(shell, 0, pasted[1]+" --yes")
+	c.expect(shell, 0, "quota remove rival/")
+	c.expect(c.root, 1, "quota remove rival/", "has no limit")
+}
+
+// revocationIsChecked expects success only where each member is seen to apply the list.
+func (c *cluster) revocationIsChecked() {
+	if !c.hasTLS {
+		c.expect(nil, 0, "cert init --dir pki")
+		c.expect(c.root, 0, "cert user ann --dir pki")
+		c.expect(c.root, 1, "cert revoke ann --dir pki")
+		return
+	}
+	c.check(os.Mkdir(c.path("pki"), 0o700))
+	for _, file := range []string{"ca.crt", "ca.key"} {
+		c.check(os.Link(c.path(file), c.path("pki/"+file)))
+	}
+	c.expect(c.root, 0, "cert user ann --dir pki")
+	if c.sharesURL {
+		c.expect(c.root, 1, "cert revoke ann --dir pki --endpoints "+c.scheme+c.members[0].client, "m2 cannot be checked")
+	}
+	c.expect(c.root, 0, "cert revoke ann --dir pki --timeout 1m", "revoked at m1, m2, m3")
+}
+
+// recoveryIsRefused stops one member, while the others go on.
+func (c *cluster) recoveryIsRefused() {
+	stopped := c.members[0]
+	if c.lacksURLs {
+		stopped = c.last()
+	}
+	stopped.Kill()
+	data := stopped.path("data")
+	if c.isProtected {
+		data += " --encryption-key-file data.key"
+	}
+	c.eventually(func() error {
+		out, code := c.run(c.root, "recover plan "+data)
+		if code != 1 || !strings.Contains(out, "start this member again") {
+			return fmt.Errorf("a recovery is planned beside a working cluster: %s", out)
+		}
+		return nil
+	})
 }
 
 func (c *cluster) tenantsStayApart() {

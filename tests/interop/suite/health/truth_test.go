@@ -17,7 +17,7 @@ import (
 )
 
 // usualCases run without HEALTH_CASES, which asks for that many, drawn with HEALTH_SEED.
-var usualCases = []string{"few-rights/cut-off", "second-port/half-a-certificate", "lone/slow-disk", "three/other-backup-key", "zones/full-of-keys"}
+var usualCases = []string{"few-rights/cut-off", "second-port/half-a-certificate", "lone/slow-disk", "three/other-backup-key", "zones/full-of-keys", "shared-url/log-directory-gone"}
 
 // TestTruth lets a mishap happen to a shape, holds all that is said about it against puts and restarts, and runs the cure.
 func TestTruth(t *testing.T) {
@@ -29,7 +29,8 @@ func TestTruth(t *testing.T) {
 		s, m := shapes[pair%len(shapes)], mishaps[pair/len(shapes)]
 		name := s.name + "/" + m.name
 		leader, stopped := random.IntN(len(s.voters)), random.IntN(len(s.voters))
-		if !m.fits(s) || (isDrawn && left == 0) || (!isDrawn && !slices.Contains(usualCases, name)) {
+		fits := m.fits(s) && (!s.hidesMembers() || !slices.Contains(silencing, m.name))
+		if !fits || (isDrawn && left == 0) || (!isDrawn && !slices.Contains(usualCases, name)) {
 			continue
 		}
 		left--
@@ -39,9 +40,9 @@ func TestTruth(t *testing.T) {
 			c.eventually(func() error { return c.says(c.root, "member lead "+c.members[leader].name, "is the leader") })
 			c.eventually(c.isHealthy)
 			m.act(c, c.last())
-			c.eventually(func() error { return c.agrees(m.finding) })
+			c.detects(m)
 			c.tryGate(c.members[stopped], m)
-			c.eventually(func() error { return c.agrees(m.finding) })
+			c.detects(m)
 			c.cure()
 			if m.endsStart {
 				m.act(c, c.last())
@@ -50,6 +51,30 @@ func TestTruth(t *testing.T) {
 			}
 		})
 	}
+}
+
+// detection is how long "healthy" may outlive a mishap: the two checks of docs/findings.md, which here take far less than its
+// ten seconds each, so that a busy machine has room.
+const detection = 20 * time.Second
+
+var errFalseHealth = errors.New("status says healthy")
+
+// detects waits until all that is said agrees with the mishap, and fails at any "healthy" after the detection time.
+func (c *cluster) detects(m mishap) {
+	c.Helper()
+	allowed := detection
+	if m.isSlow {
+		allowed *= 5
+	}
+	begun := time.Now()
+	c.eventually(func() error {
+		after := time.Since(begun)
+		err := c.agrees(m.finding)
+		if after > allowed && errors.Is(err, errFalseHealth) {
+			c.Fatalf("after %v: %v", after, err)
+		}
+		return err
+	})
 }
 
 // writable returns the number of voters at which a put works. One whose disk is stalled only passes it on.
@@ -109,7 +134,11 @@ func (c *cluster) agrees(wanted string) error {
 		}
 	}
 	must((code == 0) == (writable > 0), "the exit code of status is not what puts say")
-	must(strings.HasPrefix(status, "healthy") == (wanted == ""), "the first word of status is wrong")
+	isHealthy := strings.HasPrefix(strings.TrimPrefix(status, "context staging: "), "healthy")
+	must(isHealthy || wanted != "", "status does not say healthy")
+	if isHealthy && wanted != "" {
+		wrong = append(wrong, errFalseHealth)
+	}
 	must(writable == 0 || !slices.Contains(append(found, alerts...), "no-quorum"), "puts work without a quorum")
 	if match := regexp.MustCompile(`/(\d) members · can lose (\d)`).FindStringSubmatch(status); writable > 0 {
 		must(match != nil && int(match[2][0]-'0') == writable-int(match[1][0]-'0')/2-1, "another number of members can be lost")

@@ -200,7 +200,7 @@ func TestImportNotDone(t *testing.T) {
 		}
 		if bin.IsMainstay() {
 			c.ends(t, 0, "", "quota set few/ --keys 1")
-			c.ends(t, 1, line("a", 1)+line("few/1", 1)+line("few/2", 1), "kv import -", "not done", "mainstay quota set --keys")
+			c.ends(t, 1, line("a", 1)+line("few/1", 1)+line("few/2", 1), "kv import -", "not done", " quota set --keys")
 		}
 		c.ends(t, 1, "", "get a", "there is no key")
 		// A value of this size is not tried beforehand.
@@ -246,7 +246,7 @@ func TestClassesOfKeys(t *testing.T) {
 				t.Errorf("the keys are\n%s\nnot\n%s", found, wanted)
 			}
 		}
-		exported := c.ends(t, 0, "", "kv export", "3 keys at revision", "`mainstay kv export mainstay/quota/`")
+		exported := c.ends(t, 0, "", "kv export", "3 keys at revision", " kv export mainstay/quota/`")
 		limits := c.ends(t, 0, "", "kv export mainstay/quota/", "1 key at revision")
 		// Earlier releases have exported every key in this form.
 		everything, _, _ := c.run(t, "", "get", "", "--prefix", "-o", "jsonl")

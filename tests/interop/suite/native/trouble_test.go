@@ -27,7 +27,7 @@ func TestFullQuota(t *testing.T) {
 			}
 			_, stderr, code = c.run(t, large, "put", "k", "-")
 		}
-		if !strings.Contains(stderr, "`mainstay compact`") {
+		if !strings.Contains(stderr, " compact`") {
 			t.Error(stderr)
 		}
 		if out, _, code := c.run(t, "", "health"); code != 3 || !strings.Contains(out, "NOSPACE") {

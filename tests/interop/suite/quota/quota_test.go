@@ -39,7 +39,7 @@ func TestHolders(t *testing.T) {
 		}
 		return err
 	})
-	cli.expect(3, "doctor", `the most space is held by "/a/hot"`, "mainstay quota set --bytes SIZE /a/hot")
+	cli.expect(3, "doctor", `the most space is held by "/a/hot"`, " quota set --bytes SIZE /a/hot")
 	contains(t, s.LogTail(1000), `"largest":"\"/a/hot\" `)
 	if rows := cli.du(); len(rows) != 2 || rows[0].Name != "/a/" || rows[0].Live > rows[1].Live {
 		t.Errorf("%+v", rows)
@@ -131,7 +131,7 @@ func TestRestore(t *testing.T) {
 	cli.expect(0, "backup now --to "+filepath.Join(dir, "backup"))
 	cli.expect(0, "restore --from "+filepath.Join(dir, "backup")+" --data-dir "+filepath.Join(dir, "data"))
 	restored := toolAt(t, harness.Start(t, bin, harness.Options{DataDir: filepath.Join(dir, "data")}))
-	restored.expect(1, "put a/2 v", "quota exceeded", "mainstay quota list")
+	restored.expect(1, "put a/2 v", "quota exceeded", " quota list`")
 }
 
 // TestBesideEtcd changes limits in a cluster with an etcd member, while members are killed. The

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -206,7 +207,7 @@ func firstOfAGrownCluster(t *testing.T) {
 	w.kill(2, 3)
 	w.until("the next command", func(context.Context) bool {
 		said, _, err := try(w, "recover", "plan", w.endpoints())
-		return err == nil && strings.Contains(said, "Without a leader: m1. 2 of the 3") && strings.Contains(said, "\n  mainstay recover plan ")
+		return err == nil && strings.Contains(said, "Without a leader: m1. 2 of the 3") && regexp.MustCompile(`\n  mainstay --endpoints=\S+ recover plan `).MatchString(said)
 	})
 }
 

@@ -26,8 +26,12 @@ pub(super) fn find(text: &str) -> Vec<Range<usize>> {
             .filter_map(|run| text[run.clone()].contains(".eyJ").then_some(run.start - "eyJ".len()..run.end)),
     );
     found.extend(text.match_indices("://").filter_map(|(at, marker)| url_password(text, at + marker.len())));
-    found.extend(text.match_indices('=').filter_map(|(at, _)| base64_key(text.as_bytes(), at)));
     found
+}
+
+/// The runs of 32 bytes in base64.
+pub(super) fn base64_keys(text: &str) -> Vec<Range<usize>> {
+    text.match_indices('=').filter_map(|(at, _)| base64_key(text.as_bytes(), at)).collect()
 }
 
 fn is_base64(c: char) -> bool {

@@ -143,6 +143,7 @@ pub(crate) async fn run(context: Context, kind: Kind) -> Done {
     if prefix.is_empty() {
         return Err(Failed::misused("--prefix cannot be empty: all keys below it are deleted at the end"));
     }
+    context.announce();
     let first = context.connect().await?;
     let load = Rc::new(Load {
         kind,

@@ -17,7 +17,6 @@ use keysource::{KeyReport, Problem, Report};
 use serde_json::json;
 
 use self::members::Member;
-
 use crate::{
     change::Goal,
     context::Context,

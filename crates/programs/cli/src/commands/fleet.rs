@@ -100,9 +100,14 @@ pub(crate) async fn run(context: Context) -> Done {
         })?,
         path => cmdline::words::to_os(path).into(),
     };
-    let clusters = file::read(&path, context.timeout(), context.args.is_empty())?;
+    let mut clusters = file::read(&path, context.timeout(), context.args.is_empty())?;
     let address = context.flags.get(flag::LISTEN);
     if !address.is_empty() {
+        // The page has no login, so its advice names no user and no file.
+        for cluster in clusters.iter_mut().filter(|_| !context.args.is_empty()) {
+            cluster.address = advice::Cluster::default()
+                .with_flag(flag::ENDPOINTS.0, &cluster.settings.endpoints.join(","));
+        }
         return page::serve(address, clusters).await;
     }
     let reports = look_at(&clusters).await;

@@ -25,6 +25,14 @@ use crate::{
 
 pub(crate) async fn get(context: Context) -> Done {
     let span = Span::of(&context)?;
+    let is_raw = context.flags.get(flag::OUTPUT) == Format::RAW;
+    if is_raw
+        && (!span.is_one()
+            || [flag::KEYS_ONLY, flag::COUNT_ONLY, flag::DECODE].iter().any(|flag| context.flags.get(*flag)))
+    {
+        return Err(Failed::misused("-o raw prints the stored value of one key")
+            .next("one key without other options; or -o jsonl"));
+    }
     let mut context = own::if_implied(context).await?;
     // Without a context, a compacted revision remains the error on which scripts rely.
     if context.named().is_some() {
@@ -67,7 +75,10 @@ pub(crate) async fn get(context: Context) -> Done {
                             if bare { String::new() } else { format!("---\n# {}\n", shown(&pair.key)) };
                         output::say(head + &decoded.text(&pair.value))?;
                     }
-                    Format::Plain if bare => output::say([&pair.value[..], b"\n"].concat())?,
+                    Format::Plain if is_raw => output::say(&pair.value)?,
+                    Format::Plain if bare => {
+                        output::say(plain_value(&pair.value, std::io::stdout().is_terminal()))?
+                    }
                     Format::Plain if keys_only => output::say(format!("{}\n", shown(&pair.key)))?,
 
                     Format::Jsonl | Format::Name => output::one(context.format, row(), "")?,
@@ -104,6 +115,15 @@ pub(crate) async fn get(context: Context) -> Done {
     let written = matches!(context.format, Format::Jsonl | Format::Name)
         || context.format == Format::Plain && (bare || keys_only || viewer.is_some());
     if written { Ok(()) } else { list.finish() }
+}
+
+/// A value with a line feed. It must not control a terminal.
+fn plain_value(value: &[u8], is_terminal: bool) -> Vec<u8> {
+    match str::from_utf8(value) {
+        _ if !is_terminal => [value, b"\n"].concat(),
+        Ok(text) => usertext::escape::controls(text.replace("\r\n", "\n") + "\n").into_bytes(),
+        Err(_) => (shown(value) + "\n").into_bytes(),
+    }
 }
 
 pub(crate) async fn put(context: Context) -> Done {
@@ -165,7 +185,7 @@ pub(crate) async fn put(context: Context) -> Done {
     let revision = written.map_err(|failed| {
         if failed.reason == Some(client::Reason::TooLarge) {
             failed.about(format!(
-                "{} for key {} is more than the members accept",
+                "{} ({bytes} bytes) for key {} is more than the members accept",
                 size(bytes as i64),
                 shown(&key)
             ))
@@ -235,4 +255,15 @@ async fn put_if(client: &client::Client, key: &[u8], put: pb::PutRequest, wanted
             .next(format!("read it again, then put with --if-revision {revision}")),
         None => Failed::new(format!("not put: there is no key {key:?}")).next("--if-absent to create it"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_a_terminal_gets_escapes() {
+        let printed = |value, is_terminal| super::plain_value(value, is_terminal);
+        assert_eq!(printed(b"a\x1b[2J\nb", true), b"a\\u001b[2J\nb\n");
+        assert_eq!(printed(b"\xff\x1b", true), b"\\xff\\x1b\n");
+        assert_eq!(printed(b"\xff\x1b", false), b"\xff\x1b\n");
+    }
 }

@@ -20,7 +20,7 @@ pub(super) fn seconds(text: &str) -> Done<i64> {
         Failed::misused(format!("{text:?} is not a time to live"))
             .next("a number of seconds, or a duration such as 90s or 2m")
     };
-    match (text.parse::<i64>(), units::parse_duration(text)) {
+    match (text.parse::<i64>(), units::parse_duration(&text.replace("min", "m"))) {
         (Ok(seconds), _) => Ok(seconds),
         (_, Ok(nanos)) => Ok(nanos.saturating_add(999_999_999) / 1_000_000_000),
         _ => Err(wrong()),

@@ -19,7 +19,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tokio::{
     signal::unix::{self, SignalKind, signal},
-    time::timeout,
+    time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 
 use crate::{
@@ -29,6 +29,9 @@ use crate::{
     output::{self, shown},
     table::Row,
 };
+
+/// Longer than any process runs, and short enough to add to the time.
+const FOR_EVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Converts the error of a signal handler.
 fn taken<T>(signals: io::Result<T>) -> Done<T> {
@@ -75,9 +78,29 @@ async fn give_back(time_limit: Duration, work: impl Future<Output = Result<(), E
     Err(Failed::new(format!("not released ({why}): it expires with its lease, after --ttl seconds")))
 }
 
+/// Ends once `deadline` has passed and another client is seen to hold the lock. A free lock is taken even after the deadline.
+async fn held_beyond(deadline: Instant, session: &Session, name: Vec<u8>) {
+    const PAUSE: Duration = Duration::from_millis(100);
+    sleep_until(deadline).await;
+    loop {
+        let holder = Observer::new(session.client(), name.clone()).without_copies().current().await;
+        if holder.is_ok_and(|holder| holder.kvs.first().is_some_and(|key| key.lease != session.lease())) {
+            return;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
 pub(crate) async fn lock(context: Context) -> Done {
-    let client = context.connect_patiently().await?;
-    let session = session(&context, &client).await?;
+    let wait = u64::try_from(context.flags.get(flag::WAIT_AT_MOST))
+        .map_err(|_| Failed::misused("--wait is negative"))?;
+    let wait = if context.flags.changed(flag::WAIT_AT_MOST) { Duration::from_nanos(wait) } else { FOR_EVER };
+    let deadline = Instant::now() + wait;
+    // A cluster that does not answer gets the time of one request more.
+    let last = deadline + context.timeout();
+    let unanswered = || Failed::from(Error::TimeUp(None));
+    let opened = async { session(&context, &context.connect_patiently().await?).await };
+    let session = timeout_at(last, opened).await.map_err(|_| unanswered())??;
     let mut interrupt = taken(Interrupt::new())?;
     let mut terminated = taken(signal(SignalKind::terminate()))?;
     let waiting = format!("the lock {:?}, which another client holds", shown(&context.bytes(0)));
@@ -87,6 +110,11 @@ pub(crate) async fn lock(context: Context) -> Done {
             // Revoking the lease also removes the place in the queue.
             let _ = give_back(context.timeout(), session.close()).await;
             return Err(Failed::new("interrupted before the lock was free"));
+        }
+        held = timeout_at(last, held_beyond(deadline, &session, context.bytes(0))) => {
+            let _ = give_back(context.timeout(), session.close()).await;
+            let taken = || Failed::new(format!("gave up waiting for {waiting}")).next("a longer --wait");
+            return Err(held.map_or_else(|_| unanswered(), |()| taken()));
         }
     };
     let done = match &context.args[1..] {
@@ -108,7 +136,7 @@ pub(crate) async fn lock(context: Context) -> Done {
                 .args(args.iter().map(|word| words::to_os(word)))
                 .env("MAINSTAY_LOCK_KEY", shown(mutex.key()))
                 .env("MAINSTAY_LOCK_REVISION", mutex.revision().to_string())
-                .stdin(Stdio::null());
+                .stdin(if context.flags.get(flag::STDIN) { Stdio::inherit() } else { Stdio::null() });
             execute(command, mutex.lost(), &mut terminated).await
         }
     };
@@ -215,7 +243,11 @@ async fn campaign(context: &Context, client: &Client, value: &str) -> Done {
         [("key", json!(shown(election.key()))), ("value", json!(value))],
         vec![shown(election.key())],
     );
-    output::one(context.format, row, format!("leading as {} with {value}\n", shown(election.key())))?;
+    output::one(
+        context.format,
+        row,
+        format!("leading as {} with {}\n", shown(election.key()), shown(&words::to_bytes(value))),
+    )?;
     tokio::select! {
         () = interrupt.wait() => {}
         () = election.lost() => return Err(lost("the leadership")),
@@ -238,10 +270,7 @@ async fn observe(context: &Context, client: &Client) -> Done {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        future::{pending, ready},
-        time::Instant,
-    };
+    use std::future::{pending, ready};
 
     use rustix::process::getpid;
 

@@ -32,9 +32,7 @@ pub(crate) async fn list(context: Context) -> Done {
     if context.format == Format::Name {
         return output::rows(context.format, HEADS, members.iter().map(row).collect());
     }
-    let addresses =
-        members.iter().filter_map(|member| Some((member.id, member.client_ur_ls.first()?.clone())));
-    let releases = Releases::ask_at(client.settings(), addresses).await;
+    let releases = Releases::ask(&members, &survey::logged_in(&client)).await;
     let with_release = |member: &pb::Member| {
         let release = releases.of(member.id);
         let mut row = row(member);

@@ -31,6 +31,7 @@ const ATTEMPTS: usize = 5;
 pub(crate) async fn set(context: Context) -> Done {
     let target = target(&context)?;
     let changes = changes(&context, &target)?;
+    context.announce();
     let client = context.connect().await?;
     let limit = write(&client, &target, &changes).await?;
     let goal = verify(&client, &target, &limit).await;
@@ -77,8 +78,6 @@ pub(crate) async fn list(context: Context) -> Done {
     let heads = ["NAME", "SCOPE", "LIMIT", "USED", "USE", "FULLEST", "REFUSED"];
     output::rows(context.format, &heads, report.rules.iter().flat_map(rows).collect())
 }
-
-/// The keys that hold limits.
 
 fn target(context: &Context) -> Done<Target> {
     let user = context.flags.get(flag::FOR_USER);
@@ -183,7 +182,8 @@ async fn verify(client: &Client, target: &Target, limit: &Limit) -> Goal {
             Answer::Given(None) => goal.left(
                 format!(
                     "the limit is stored, but member {} runs etcd or an earlier release, and does not enforce limits",
-                    member.label() ),
+                    member.label()
+                ),
                 "replace it with this release; the limit then applies there too",
             ),
             Answer::Down(_) => {}

@@ -14,7 +14,6 @@ use std::{
 use advice::{Advice, advice, mainstay};
 use cmdline::words;
 use etcdutl::{Renewal, Survivor, are_alike};
-
 use serde_json::{Value, json};
 use snapshots::{Failure, Key};
 

@@ -6,7 +6,6 @@ mod table;
 use std::time::Duration;
 
 use backup::{Summary, Verdict};
-
 use doctor::{Finding, Kind, Layout, Quorum, label_of, states};
 use serde_json::json;
 use survey::{Held, Releases, Survey};

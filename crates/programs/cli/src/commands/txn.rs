@@ -17,6 +17,14 @@ use crate::{
 
 pub(crate) async fn run(context: Context) -> Done {
     let request = parse(&context.args)?;
+    if request
+        .success
+        .iter()
+        .chain(&request.failure)
+        .any(|op| !matches!(op.request, Some(Operation::RequestRange(_))))
+    {
+        context.announce();
+    }
     let reply = context.connect().await?.txn(request.clone()).await?;
     let answers: Vec<Value> = reply.responses.iter().map(answer).collect();
     let row = Row::new(

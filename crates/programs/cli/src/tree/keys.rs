@@ -19,7 +19,8 @@ pub(super) static GET: Command<Run> = Command {
     name: "get",
     usage: "KEY [END]",
     short: "Print a value, or a range of keys and values",
-    example: "  mainstay get greeting\n  mainstay get --prefix /registry/pods/ --keys-only\n  mainstay get --prefix '' -o jsonl\n  mainstay get /registry/deployments/shop/web --decode --from /var/backups/etcd --at \"10m ago\"",
+    long: "Print a value, or a range of keys and values. A single value ends with a line feed; -o raw prints exactly its bytes.",
+    example: "  mainstay get greeting\n  mainstay get logo -o raw > logo.png\n  mainstay get --prefix /registry/pods/ --keys-only\n  mainstay get --prefix '' -o jsonl\n  mainstay get /registry/deployments/shop/web --decode --from /var/backups/etcd --at \"10m ago\"",
     group: KEYS,
     flags: &[
         PREFIX,
@@ -232,7 +233,11 @@ pub(super) static LOCK: Command<Run> = Command {
     long: "Hold a lock until interrupted, or while a command runs. The command gets MAINSTAY_LOCK_KEY and \
            MAINSTAY_LOCK_REVISION, the fencing token, and is terminated when the lock is lost.",
     group: KEYS,
-    flags: &[TTL],
+    flags: &[
+TTL,
+flag::WAIT_AT_MOST.help("give up, with exit code 1, if the lock is not free after this time; 0 for at once. Without the flag, it waits for ever"),
+flag::STDIN.help("pass standard input on to the command, which otherwise gets none"),
+],
     positional: Positional::AtLeast(1),
     empty_from: 1,
     example: "  mainstay lock backups --ttl 2m -- ./backup.sh",

@@ -80,7 +80,7 @@ pub(super) static SERVER: Command<Run> = Command {
 pub(super) static DEMO: Command<Run> = Command {
     flags: &[
         flag::STAY.help("with one member, keep serving until interrupted, with a backup and commands to try"),
-        flag::NODES.help("number of members, 1 to 7; with 2 or more, they use TLS").default("1"),
+        flag::NODES.help("number of members, 1 to 7; they take free ports, and with 2 or more they use TLS").default("1"),
         flag::LOAD.help("puts per second"),
         flag::KILL_LEADER_EVERY.help("kill the leader at this interval; 0 for never"),
         flag::FOR.help("stop after this time; 0 to run until interrupted"),

@@ -117,6 +117,7 @@ pub(crate) fn build(
         notices: Vec::new(),
         ignored: Vec::new(),
         config_file: None,
+        origin: Default::default(),
         values,
     })
 }

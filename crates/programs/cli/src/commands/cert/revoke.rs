@@ -126,8 +126,12 @@ fn conclude(context: &Context, folder: &Folder, list: &List, cluster: Option<&Cl
         _ if list.entries.is_empty() => format!("nothing is revoked; {file} is an empty list\n"),
         Some(cluster) => cluster.conclusion(),
         None => {
-            let endpoints = if context.flags.changed(flag::ENDPOINTS) { "" } else { " --endpoints HOST" };
-            context.suggest(advice!("next:  copy {file} into the --certs-dir of each member, or run `{}`. Until then, these certificates still work\n", mainstay!("cert sync{endpoints}")))
+            let sync = if context.flags.changed(flag::ENDPOINTS) {
+                mainstay!("cert sync")
+            } else {
+                mainstay!("cert sync --endpoints HOST")
+            };
+            context.suggest(advice!("next:  copy {file} into the --certs-dir of each member, or run `{}`. Until then, these certificates still work\n", sync))
         }
     };
     if context.format == Format::Plain {

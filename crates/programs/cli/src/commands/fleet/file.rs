@@ -30,7 +30,7 @@ pub(super) struct Cluster {
     pub(super) backup_age_max: Duration,
 }
 
-/// Reads the file, which `has_contexts` if it is that of the user's contexts.
+/// Reads the file. With `has_contexts`, its clusters are the user's contexts.
 ///
 /// # Errors
 /// If it cannot be read, or is invalid. The error names the cluster and the reason.

@@ -19,6 +19,7 @@ pub(super) fn page(reports: &[Report], checked: Time, interval: Duration) -> Str
     let headline = headline(reports);
     let counts = counts(reports);
     let cards: String = sorted.into_iter().map(card).collect();
+    let program = advice::local!("fleet");
     let moment = checked.to_string();
     let seconds = interval.as_secs();
     let shown = moment.replace('T', " ").replace('Z', " UTC");
@@ -30,7 +31,7 @@ pub(super) fn page(reports: &[Report], checked: Time, interval: Duration) -> Str
          <header class=\"top\"><a class=\"brand\" href=\".\"><img src=\"icon.svg\" alt=\"\" width=\"22\" height=\"22\">Mainstay</a>\
          <p class=\"pulse\" id=\"pulse\" role=\"status\"><span class=\"dot {tone}\" aria-hidden=\"true\"></span><strong>{word}</strong>\
          <span class=\"pulse-more\">{headline}</span></p><p class=\"where\"><strong>Fleet</strong></p></header>\
-         <main><p class=\"trouble\" id=\"silent\" role=\"alert\" hidden><code class=\"inline\">mainstay fleet</code> does not answer, \
+         <main><p class=\"trouble\" id=\"silent\" role=\"alert\" hidden><code class=\"inline\">{program}</code> does not answer, \
          so the results below are old. Check that it runs.</p>\
          <section class=\"headline\" id=\"headline\"><p class=\"word {tone}\">{word}</p><h1>{headline}</h1><p class=\"lead\">{counts} \
          Last checked at <time datetime=\"{moment}\">{shown}</time>; checks repeat every {seconds} seconds.</p></section>\

@@ -1,27 +1,19 @@
-//! Evaluates the state of a cluster.
+//! Gives colours to the findings of a cluster, and adds those about the backup that the list of clusters names.
 
 use std::{
     io,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use advice::{advice, mainstay};
+use advice::{Advice, advice, mainstay};
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
-use doctor::{Finding, Kind, Quorum, Seen, Weight, states};
+use doctor::{Finding, Kind, Seen, Weight, states};
 use serde_json::{Value, json};
 use survey::Releases;
 
 use super::{Report, Target, backups::Found, file::Cluster, look::Look};
-use crate::{
-    commands::cert::DAY,
-    output::{count, size},
-};
-
-/// Certificates that expire within this many days are reported.
-const SOON_DAYS: i64 = 30;
-/// Releases of etcd that can corrupt data when they crash.
-const UNSAFE: [&str; 3] = ["3.5.0", "3.5.1", "3.5.2"];
+use crate::output::{count, size};
 
 /// The health of a cluster. The worst value is the last one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,17 +90,13 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
         troubles.push(Trouble::red(Kind::NoQuorum, format!("no member answers: {}", failed.what), next));
     }
     let state = if look.survey.is_blind() { "state unknown".to_owned() } else { summary(seen) };
-    down(seen, cluster, &mut troubles);
-    unsafe_releases(seen, &mut troubles);
-    certificates(&look.certificates, now, &mut troubles);
-    let backup = backup(look, &mut troubles);
+    let backup = backup(cluster, look, &mut troubles);
     if let Some(Found::Snapshots(newest)) = &look.backup {
         snapshots(cluster, newest, now, &mut troubles);
     }
-    let own: Vec<Kind> = troubles.iter().map(|trouble| trouble.kind).collect();
     let lagging = look.survey.fleeting.iter().filter(|finding| finding.kind == Kind::MemberBehind);
     let is_said = |kind: Kind| {
-        own.contains(&kind)
+        kind == Kind::Backup && backup.is_some()
             || look.survey.problems().any(|other| other.kind != kind && other.kind.covers(kind))
     };
     troubles.extend(
@@ -128,62 +116,8 @@ fn summary(seen: &[Seen]) -> String {
     format!("{}, db {}", count(seen.len() as i64, "member"), size(largest.unwrap_or(0)))
 }
 
-/// One line for all voters that are down.
-fn down(seen: &[Seen], cluster: &Cluster, troubles: &mut Vec<Trouble>) {
-    let quorum = Quorum::of(seen);
-    let down: Vec<String> = seen
-        .iter()
-        .filter(|one| one.status.is_err() && !one.is_unknown() && !one.learner)
-        .map(Seen::label)
-        .collect();
-    if down.is_empty() || quorum.is_lost() {
-        return;
-    }
-    let what = match quorum.spare() {
-        0 => "the loss of one more member stops the cluster".to_owned(),
-        spare => format!("the cluster can lose {}", count(spare as i64, "more member")),
-    };
-    let (noun, verb) = if down.len() == 1 { ("member", "does") } else { ("members", "do") };
-    troubles.push(Trouble::amber(Kind::MemberDown,
-        format!("{noun} {} {verb} not answer: {what}", down.join(", ")),
-        advice!("check its machine and its network, read its log, and start it again. If its machine is lost, run `{}` and join a new member", mainstay!("member remove NAME")).render(&cluster.address),
-    ));
-}
-
-fn unsafe_releases(seen: &[Seen], troubles: &mut Vec<Trouble>) {
-    for (one, status) in states(seen) {
-        if UNSAFE.contains(&status.version.as_str()) {
-            troubles.push(Trouble::red(
-                Kind::UnsafeRelease,
-                format!("{} runs {}, which can corrupt data when it crashes", one.title(), status.version),
-                "upgrade it to the newest release of 3.5, one member after the other",
-            ));
-        }
-    }
-}
-
-fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
-    for (member, end) in all {
-        let days = (end - now).div_euclid(DAY);
-        let next = "renew the certificate in its `--cert-file`; the member reads it without a restart";
-        if days < 0 {
-            troubles.push(
-                Trouble::red(
-                    Kind::MemberCertificate,
-                    format!("the certificate of {member} has expired"),
-                    next,
-                )
-                .since(*end, now),
-            );
-        } else if days < SOON_DAYS {
-            let what = format!("the certificate of {member} expires in {}", count(days, "day"));
-            troubles.push(Trouble::amber(Kind::MemberCertificate, what, next));
-        }
-    }
-}
-
 /// Whether its backup can be restored: the worse of this command's own result and the members' report.
-fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
+fn backup(cluster: &Cluster, look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     let id = states(&look.survey.seen).next().map(|(_, report)| report.cluster.0);
     let (found, error) = match &look.backup {
         Some(Found::Backup(found)) if found.cluster().zip(id).is_some_and(|(stored, id)| stored.0 != id) => {
@@ -194,6 +128,7 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     };
     let worst = look.kept.clone().into_iter().chain(found).max_by_key(|summary| summary.verdict)?;
     let error = error.map(ToString::to_string);
+    let next = Advice::decode(&worst.next).render(&cluster.address);
     match worst.verdict {
         Verdict::Current => {}
         Verdict::Misplaced
@@ -202,10 +137,10 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
         | Verdict::Incomplete
         | Verdict::Empty
         | Verdict::Foreign => {
-            troubles.push(Trouble { error, ..Trouble::red(Kind::Backup, &worst.headline, &worst.next) });
+            troubles.push(Trouble { error, ..Trouble::red(Kind::Backup, &worst.headline, &next) });
         }
         Verdict::DrillFailed | Verdict::Unreadable | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
-            troubles.push(Trouble { error, ..Trouble::amber(Kind::Backup, &worst.headline, &worst.next) });
+            troubles.push(Trouble { error, ..Trouble::amber(Kind::Backup, &worst.headline, &next) });
         }
     }
     Some(worst)
@@ -269,6 +204,7 @@ mod tests {
     use doctor::samples;
 
     use super::*;
+    use crate::commands::cert::DAY;
 
     /// Evaluates the cluster at a time 100 days after the start of 1970.
     fn judged(change: impl FnOnce(&mut Look, &mut Vec<Seen>)) -> Vec<(Health, String)> {
@@ -301,7 +237,7 @@ mod tests {
         only(
             judged(|_, all| all[2].status = Err(doctor::Cause::Stopped.because("gone"))),
             Amber,
-            "m3 does not answer: the loss of one more",
+            "m3 does not answer: gone",
         );
         let status = |all: &mut Vec<Seen>, change: fn(&mut doctor::Report)| {
             change(all[2].status.as_mut().unwrap());
@@ -325,8 +261,6 @@ mod tests {
         only(judged(|_, all| all[2].status.as_mut().unwrap().alarms.push(full)), Red, "full");
         only(judged(|_, all| *all = samples::members("uuc")), Amber, "has no leader");
         only(judged(|_, all| *all = samples::members("uu?")), Amber, "could not be asked");
-        only(judged(|look, _| look.certificates.push(("m1".into(), 107 * DAY))), Amber, "expires in 7 days");
-        only(judged(|look, _| look.certificates.push(("m1".into(), 99 * DAY))), Red, "has expired");
         let old = UNIX_EPOCH + Duration::from_secs(99 * DAY as u64);
         only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(Some(old))))), Amber, "too old");
         only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(None)))), Red, "no backup");

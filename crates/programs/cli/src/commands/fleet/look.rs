@@ -1,6 +1,6 @@
 //! Queries a cluster for everything that [`judge`](super::judge) needs.
 
-use survey::{Survey, certificate};
+use survey::Survey;
 
 use super::{backups::Found, file::Cluster};
 use crate::fail::Failed;
@@ -12,8 +12,6 @@ pub(super) struct Look {
     pub(super) survey: Survey,
     /// Why the cluster has refused this command.
     pub(super) refusal: Option<Failed>,
-    /// Members with the expiry times of their certificates, in seconds since 1970.
-    pub(super) certificates: Vec<(String, i64)>,
     /// The result of inspecting the backup location that the file names; `None` if the file gives no location.
     pub(super) backup: Option<Found>,
     /// The members' report on the backup that they keep.
@@ -26,8 +24,7 @@ pub(super) async fn look(cluster: &Cluster) -> Look {
         Ok(survey) => look.survey = survey,
         Err(failed) => look.refusal = Some(failed.into()),
     }
-    let ends = certificate::ends(&look.survey.seen, &cluster.settings).await;
-    look.certificates = ends.into_iter().map(|(member, validity)| (member, validity.not_after)).collect();
+
     look.kept = doctor::backup_of(&look.survey.seen);
     if let Some(backups) = &cluster.backup {
         look.backup = Some(backups.look().await);

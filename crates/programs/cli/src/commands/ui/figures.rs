@@ -187,6 +187,7 @@ async fn look(context: &Context, client: &Client) -> Done<Arc<Look>> {
         "local": {
             "context": named,
             "program": program,
+    "etcdctl": context.suggest(mainstay!("etcdctl")),
             "user": context.flags.get(flag::USER).split(':').next(),
         },
     });
