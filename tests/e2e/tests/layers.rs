@@ -26,9 +26,10 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "signing",
             "proto",
             "cmdline",
+            "advice",
         ],
     ),
-    ("crates/net", &["dial", "http2", "serve"]),
+    ("crates/net", &["dial", "http2", "serve", "routes"]),
     ("crates/storage", &["cipher", "wal", "bolt"]),
     ("crates/core", &["mvcc", "lease", "auth", "cluster", "consensus", "watch", "state", "quota"]),
     (
@@ -42,8 +43,8 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "load-client",
         ],
     ),
-    ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor"]),
-    ("crates/server", &["config", "routes", "node", "peer", "rpc", "webpage", "ui", "traces"]),
+    ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor", "survey"]),
+    ("crates/server", &["config", "node", "peer", "rpc", "webpage", "ui", "traces"]),
     (
         "crates/kubernetes",
         &[

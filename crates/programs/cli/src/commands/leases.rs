@@ -1,5 +1,6 @@
 //! `lease`: manages leases.
 
+use advice::mainstay;
 use proto::etcdserverpb as pb;
 use serde_json::json;
 
@@ -19,7 +20,7 @@ pub(super) fn seconds(text: &str) -> Done<i64> {
         Failed::misused(format!("{text:?} is not a time to live"))
             .next("a number of seconds, or a duration such as 90s or 2m")
     };
-    match (text.parse::<i64>(), units::parse_duration(text)) {
+    match (text.parse::<i64>(), units::parse_duration(&text.replace("min", "m"))) {
         (Ok(seconds), _) => Ok(seconds),
         (_, Ok(nanos)) => Ok(nanos.saturating_add(999_999_999) / 1_000_000_000),
         _ => Err(wrong()),
@@ -74,7 +75,9 @@ pub(crate) async fn get(context: Context) -> Done {
 async fn existing(client: &client::Client, id: i64) -> Done<pb::LeaseTimeToLiveResponse> {
     let reply = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await?;
     if reply.ttl < 0 {
-        return Err(Failed::new(format!("there is no lease {}", lease_text(id))).next("mainstay lease list"));
+        return Err(
+            Failed::new(format!("there is no lease {}", lease_text(id))).next(mainstay!("lease list"))
+        );
     }
     Ok(reply)
 }
@@ -101,7 +104,7 @@ pub(crate) async fn keep_alive(context: Context) -> Done {
         let reply = if once { Some(client.keep_alive_once(id).await?) } else { alive.next().await };
         let Some(reply) = reply else {
             return Err(Failed::new(format!("lease {} has expired or was revoked", lease_text(id)))
-                .next("mainstay lease grant TTL"));
+                .next(mainstay!("lease grant TTL")));
         };
         let row =
             Row::new([("lease", json!(lease_text(id))), ("ttl", json!(reply.ttl))], vec![lease_text(id)]);

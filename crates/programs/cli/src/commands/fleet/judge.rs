@@ -1,25 +1,19 @@
-//! Evaluates the state of a cluster.
+//! Gives colours to the findings of a cluster, and adds those about the backup that the list of clusters names.
 
 use std::{
     io,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use advice::{Advice, advice, mainstay};
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
-use doctor::{Finding, Kind, Quorum, Seen, Weight, states};
+use doctor::{Finding, Kind, Seen, Weight, states};
 use serde_json::{Value, json};
+use survey::Releases;
 
 use super::{Report, Target, backups::Found, file::Cluster, look::Look};
-use crate::{
-    commands::{cert::DAY, releases::Releases},
-    output::{count, size},
-};
-
-/// Certificates that expire within this many days are reported.
-const SOON_DAYS: i64 = 30;
-/// Releases of etcd that can corrupt data when they crash.
-const UNSAFE: [&str; 3] = ["3.5.0", "3.5.1", "3.5.2"];
+use crate::output::{count, size};
 
 /// The health of a cluster. The worst value is the last one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,7 +59,7 @@ impl Trouble {
         Trouble { health: Health::Amber, ..Trouble::red(kind, what, next) }
     }
 
-    fn of(finding: &Finding) -> Trouble {
+    fn of(finding: &Finding, cluster: &Cluster) -> Trouble {
         // The cluster as a whole works without one member.
         let is_of_one = matches!(finding.kind, Kind::MemberDown | Kind::NoLeader);
         let health = if finding.weight == Weight::Fail && !is_of_one { Health::Red } else { Health::Amber };
@@ -73,7 +67,7 @@ impl Trouble {
             Kind::DatabaseFull => "the database is full: writes are refused".to_owned(),
             _ => finding.title(),
         };
-        Trouble { health, ..Trouble::red(finding.kind, what, &finding.next) }
+        Trouble { health, ..Trouble::red(finding.kind, what, finding.next.render(&cluster.address)) }
     }
 
     /// The problem with its error.
@@ -96,21 +90,21 @@ pub(super) fn report(cluster: &Cluster, look: &Look, now: SystemTime) -> Report 
         troubles.push(Trouble::red(Kind::NoQuorum, format!("no member answers: {}", failed.what), next));
     }
     let state = if look.survey.is_blind() { "state unknown".to_owned() } else { summary(seen) };
-    down(seen, &mut troubles);
-    unsafe_releases(seen, &mut troubles);
-    certificates(&look.certificates, now, &mut troubles);
-    let backup = backup(look, &mut troubles);
+    let backup = backup(cluster, look, &mut troubles);
     if let Some(Found::Snapshots(newest)) = &look.backup {
         snapshots(cluster, newest, now, &mut troubles);
     }
-    let own: Vec<Kind> = troubles.iter().map(|trouble| trouble.kind).collect();
     let lagging = look.survey.fleeting.iter().filter(|finding| finding.kind == Kind::MemberBehind);
     let is_said = |kind: Kind| {
-        own.contains(&kind)
+        kind == Kind::Backup && backup.is_some()
             || look.survey.problems().any(|other| other.kind != kind && other.kind.covers(kind))
     };
     troubles.extend(
-        look.survey.problems().chain(lagging).filter(|finding| !is_said(finding.kind)).map(Trouble::of),
+        look.survey
+            .problems()
+            .chain(lagging)
+            .filter(|finding| !is_said(finding.kind))
+            .map(|finding| Trouble::of(finding, cluster)),
     );
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.health));
     let releases = Releases::of_reports(seen).distinct();
@@ -122,62 +116,8 @@ fn summary(seen: &[Seen]) -> String {
     format!("{}, db {}", count(seen.len() as i64, "member"), size(largest.unwrap_or(0)))
 }
 
-/// One line for all voters that are down.
-fn down(seen: &[Seen], troubles: &mut Vec<Trouble>) {
-    let quorum = Quorum::of(seen);
-    let down: Vec<String> = seen
-        .iter()
-        .filter(|one| one.status.is_err() && !one.is_unknown() && !one.learner)
-        .map(Seen::label)
-        .collect();
-    if down.is_empty() || quorum.is_lost() {
-        return;
-    }
-    let what = match quorum.spare() {
-        0 => "the loss of one more member stops the cluster".to_owned(),
-        spare => format!("the cluster can lose {}", count(spare as i64, "more member")),
-    };
-    let (noun, verb) = if down.len() == 1 { ("member", "does") } else { ("members", "do") };
-    troubles.push(Trouble::amber(Kind::MemberDown,
-        format!("{noun} {} {verb} not answer: {what}", down.join(", ")),
-        "check its machine and its network, read its log, and start it again. If its machine is lost, run `mainstay member remove NAME` and join a new member",
-    ));
-}
-
-fn unsafe_releases(seen: &[Seen], troubles: &mut Vec<Trouble>) {
-    for (one, status) in states(seen) {
-        if UNSAFE.contains(&status.version.as_str()) {
-            troubles.push(Trouble::red(
-                Kind::UnsafeRelease,
-                format!("{} runs {}, which can corrupt data when it crashes", one.title(), status.version),
-                "upgrade it to the newest release of 3.5, one member after the other",
-            ));
-        }
-    }
-}
-
-fn certificates(all: &[(String, i64)], now: i64, troubles: &mut Vec<Trouble>) {
-    for (member, end) in all {
-        let days = (end - now).div_euclid(DAY);
-        let next = "renew the certificate in its `--cert-file`; the member reads it without a restart";
-        if days < 0 {
-            troubles.push(
-                Trouble::red(
-                    Kind::MemberCertificate,
-                    format!("the certificate of {member} has expired"),
-                    next,
-                )
-                .since(*end, now),
-            );
-        } else if days < SOON_DAYS {
-            let what = format!("the certificate of {member} expires in {}", count(days, "day"));
-            troubles.push(Trouble::amber(Kind::MemberCertificate, what, next));
-        }
-    }
-}
-
 /// Whether its backup can be restored: the worse of this command's own result and the members' report.
-fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
+fn backup(cluster: &Cluster, look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     let id = states(&look.survey.seen).next().map(|(_, report)| report.cluster.0);
     let (found, error) = match &look.backup {
         Some(Found::Backup(found)) if found.cluster().zip(id).is_some_and(|(stored, id)| stored.0 != id) => {
@@ -188,6 +128,7 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
     };
     let worst = look.kept.clone().into_iter().chain(found).max_by_key(|summary| summary.verdict)?;
     let error = error.map(ToString::to_string);
+    let next = Advice::decode(&worst.next).render(&cluster.address);
     match worst.verdict {
         Verdict::Current => {}
         Verdict::Misplaced
@@ -196,10 +137,10 @@ fn backup(look: &Look, troubles: &mut Vec<Trouble>) -> Option<Summary> {
         | Verdict::Incomplete
         | Verdict::Empty
         | Verdict::Foreign => {
-            troubles.push(Trouble { error, ..Trouble::red(Kind::Backup, &worst.headline, &worst.next) });
+            troubles.push(Trouble { error, ..Trouble::red(Kind::Backup, &worst.headline, &next) });
         }
         Verdict::DrillFailed | Verdict::Unreadable | Verdict::Damaged | Verdict::Late | Verdict::Unknown => {
-            troubles.push(Trouble { error, ..Trouble::amber(Kind::Backup, &worst.headline, &worst.next) });
+            troubles.push(Trouble { error, ..Trouble::amber(Kind::Backup, &worst.headline, &next) });
         }
     }
     Some(worst)
@@ -212,19 +153,23 @@ fn snapshots(
     now: i64,
     troubles: &mut Vec<Trouble>,
 ) {
-    const NEXT: &str = "check `backup` in the file of clusters, and the program that writes there; \
-                        `mainstay backup --help` shows how to keep a backup of every change";
+    let next = advice!(
+        "check `backup` in the file of clusters, and the program that writes there; \
+                        `{}` shows how to keep a backup of every change",
+        mainstay!("backup --help")
+    )
+    .render(&cluster.address);
     match newest {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            troubles.push(Trouble::amber(Kind::Backup, format!("its backups cannot be read: {error}"), NEXT));
+            troubles.push(Trouble::amber(Kind::Backup, format!("its backups cannot be read: {error}"), next));
         }
-        Ok(None) | Err(_) => troubles.push(Trouble::red(Kind::Backup, "there is no backup", NEXT)),
+        Ok(None) | Err(_) => troubles.push(Trouble::red(Kind::Backup, "there is no backup", next)),
         Ok(Some(at)) => {
             let at = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as i64;
             let age = Duration::from_secs(u64::try_from(now - at).unwrap_or(0));
             if age > cluster.backup_age_max {
                 troubles
-                    .push(Trouble::amber(Kind::Backup, "the newest backup is too old", NEXT).since(at, now));
+                    .push(Trouble::amber(Kind::Backup, "the newest backup is too old", next).since(at, now));
             }
         }
     }
@@ -256,14 +201,17 @@ fn targets(cluster: &Cluster, look: &Look) -> Vec<Target> {
 
 #[cfg(test)]
 mod tests {
+    use doctor::samples;
+
     use super::*;
-    use crate::commands::survey::samples;
+    use crate::commands::cert::DAY;
 
     /// Evaluates the cluster at a time 100 days after the start of 1970.
     fn judged(change: impl FnOnce(&mut Look, &mut Vec<Seen>)) -> Vec<(Health, String)> {
         let cluster = Cluster {
             name: "a".into(),
             settings: client::Settings::default(),
+            address: advice::Cluster::default(),
             http_endpoints: String::new(),
             backup: None,
             backup_age_max: Duration::from_secs(3600),
@@ -289,7 +237,7 @@ mod tests {
         only(
             judged(|_, all| all[2].status = Err(doctor::Cause::Stopped.because("gone"))),
             Amber,
-            "m3 does not answer: the loss of one more",
+            "m3 does not answer: gone",
         );
         let status = |all: &mut Vec<Seen>, change: fn(&mut doctor::Report)| {
             change(all[2].status.as_mut().unwrap());
@@ -313,8 +261,6 @@ mod tests {
         only(judged(|_, all| all[2].status.as_mut().unwrap().alarms.push(full)), Red, "full");
         only(judged(|_, all| *all = samples::members("uuc")), Amber, "has no leader");
         only(judged(|_, all| *all = samples::members("uu?")), Amber, "could not be asked");
-        only(judged(|look, _| look.certificates.push(("m1".into(), 107 * DAY))), Amber, "expires in 7 days");
-        only(judged(|look, _| look.certificates.push(("m1".into(), 99 * DAY))), Red, "has expired");
         let old = UNIX_EPOCH + Duration::from_secs(99 * DAY as u64);
         only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(Some(old))))), Amber, "too old");
         only(judged(|look, _| look.backup = Some(Found::Snapshots(Ok(None)))), Red, "no backup");
@@ -341,7 +287,7 @@ mod tests {
                 what,
                 at: vec![],
                 why: String::new(),
-                next: String::new(),
+                next: "".into(),
                 cure: Vec::new(),
             };
             judged(|look, _| look.survey.found.push(finding))
