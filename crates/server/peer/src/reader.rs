@@ -183,6 +183,7 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
     }
     let claim = founding::claim_in(response.headers());
     if let Some(conflict) = shared.founding.conflict(claim)
+        && response.status() != StatusCode::GONE
         && compat::text(response.headers(), CLUSTER_ID) == shared.config.cluster.to_string()
     {
         return Err(DialError::Rejected(conflict));

@@ -150,8 +150,16 @@ impl Server {
     }
 
     fn check(&self, head: &Parts) -> Result<(), Refusal> {
+        self.check_cluster(head)?;
+        self.check_founding(head)
+    }
+
+    fn check_cluster(&self, head: &Parts) -> Result<(), Refusal> {
         compat::check(&self.shared.config, &head.headers)
-            .map_err(|mismatch| refuse(StatusCode::PRECONDITION_FAILED, mismatch.to_string()))?;
+            .map_err(|mismatch| refuse(StatusCode::PRECONDITION_FAILED, mismatch.to_string()))
+    }
+
+    fn check_founding(&self, head: &Parts) -> Result<(), Refusal> {
         if self.shared.founding.differs_from(founding::claim_in(&head.headers)) {
             return Err(refuse(StatusCode::PRECONDITION_FAILED, founding::MISMATCH));
         }
@@ -188,7 +196,7 @@ impl Server {
     /// The member in whose name a stream is dialed, and the stream.
     fn dialer_of(&self, head: &Parts) -> Result<(Arc<Peer>, Stream), Refusal> {
         allow_only(head, Method::GET, "GET")?;
-        self.check(head)?;
+        self.check_cluster(head)?;
         let local = || self.shared.config.id.to_string();
         let (dir, from) = head.uri.path().rsplit_once('/').unwrap_or_default();
         let streams = [Stream::MsgApp, Stream::Message];
@@ -206,6 +214,8 @@ impl Server {
                 "local-member-id" => local(), "remote-peer-id-from" => from);
             return Err(refuse(StatusCode::GONE, "removed member"));
         }
+        // A removal comes first, because it stops the member. Otherwise both foundings would go on serving.
+        self.check_founding(head)?;
         let Some(peer) = self.shared.peer(id) else {
             self.shared.add_remote_of(id, &head.headers);
             log!(Warn, "failed to find remote peer in cluster", "local-member-id" => local(),
@@ -236,10 +246,9 @@ impl Server {
 
     async fn message(&self, remote: &str, head: &Parts, body: Posted) -> Result<Response<Body>, Refusal> {
         allow_only(head, Method::POST, "POST")?;
-        if let Err(refusal) = self.check(head) {
-            if compat::check(&self.shared.config, &head.headers).is_ok() {
-                self.report_foreign_leader(body).await;
-            }
+        self.check_cluster(head)?;
+        if let Err(refusal) = self.check_founding(head) {
+            self.report_foreign_leader(body).await;
             return Err(refusal);
         }
         self.shared.add_sender(&head.headers);

@@ -126,3 +126,14 @@ fn members_of_other_clusters_are_refused() {
     assert!(a.transport.active_since(b.id).is_none());
     assert!(b.inputs.try_recv().is_err());
 }
+
+#[test]
+fn a_member_of_another_founding_learns_of_its_removal() {
+    let (survivor, mut empty) = (TestMember::start(1), TestMember::start(2));
+    survivor.transport.claim_founding(node::FoundingClaim::parse("a").unwrap());
+    empty.transport.claim_founding(node::FoundingClaim::parse("b").unwrap());
+    empty.knows(&[&survivor]);
+    until("it is refused", || !empty.transport.questions().rejections().is_empty());
+    survivor.transport.set_removed(vec![types::MemberId(2)]);
+    empty.wait_removed();
+}
