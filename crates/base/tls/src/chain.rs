@@ -1,7 +1,7 @@
 //! Checks whether a certificate chains to a trusted CA, with the same results as Go (upstream: Go's
 //! crypto/x509/verify.go).
 //!
-//! `webpki` builds the chains and checks signatures, revocations and name constraints. It is too strict for some
+//! `webpki` builds the chains and checks signatures and name constraints. It is too strict for some
 //! common certificates: it requires the exact extended key usage, and rejects leaves that are CA certificates or are
 //! trusted directly. It is also too lenient: it ignores key usages and policies, and uses only the name, the key and
 //! the name constraints of a trusted certificate. This module corrects both kinds of difference.
@@ -25,13 +25,12 @@ mod syntax;
 
 use std::{cell::OnceCell, fmt, sync::Arc, time::Duration};
 
-use rustls::{CertRevocationListError, CertificateError, ExtendedKeyPurpose, OtherError, RootCertStore};
+use rustls::{CertificateError, ExtendedKeyPurpose, OtherError, RootCertStore};
 use rustls_pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
 };
 use webpki::{
-    CertRevocationList, EndEntityCert, Error, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter,
-    KeyUsage, RevocationOptionsBuilder, UnknownStatusPolicy, VerifiedPath,
+    EndEntityCert, Error, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, KeyUsage, VerifiedPath,
 };
 
 use crate::{
@@ -108,12 +107,11 @@ impl Purpose {
     }
 }
 
-/// Trusted authorities and their revocation lists.
+/// Trusted authorities.
 pub(crate) struct Trust {
     pub(crate) roots: RootCertStore,
     /// The certificate for each of `roots`, as in the file.
     pub(crate) certificates: Vec<CertificateDer<'static>>,
-    pub(crate) revocations: Vec<CertRevocationList<'static>>,
 }
 
 impl fmt::Debug for Trust {
@@ -146,7 +144,7 @@ impl Trust {
         let end = EndEntityCert::try_from(&copy).map_err(rejection)?;
         if self.certificates.iter().any(|trusted| trusted == certificate) {
             check_critical_extensions(&leaf)?;
-            return self.check_trusted(&end, now, purpose).map_err(rejection);
+            return check_trusted(&end, now, purpose).map_err(rejection);
         }
         let copied = Certificate::parse(&copy).ok_or(CertificateError::BadEncoding)?.signed;
         let algorithms =
@@ -154,11 +152,6 @@ impl Trust {
         let algorithms: Vec<_> = algorithms.collect();
         let algorithms: Vec<_> =
             algorithms.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
-        let lists: Vec<&CertRevocationList<'_>> = self.revocations.iter().collect();
-        // If a CA has no revocation list, the certificates that it issued count as not revoked.
-        let revocation = RevocationOptionsBuilder::new(&lists)
-            .ok()
-            .map(|options| options.with_status_policy(UnknownStatusPolicy::Allow).build());
         // When a path is refused, `webpki` tries other paths. Its errors cannot carry our reason.
         let reason = OnceCell::new();
         let check_path = |path: &VerifiedPath<'_>| {
@@ -168,7 +161,7 @@ impl Trust {
             })
         };
         let roots = &self.roots.roots;
-        match end.verify_for_usage(&algorithms, roots, others, now, purpose, revocation, Some(&check_path)) {
+        match end.verify_for_usage(&algorithms, roots, others, now, purpose, None, Some(&check_path)) {
             Ok(_) => Ok(()),
             Err(error) => Err(reason.get().cloned().unwrap_or_else(|| rejection(error))),
         }
@@ -217,20 +210,14 @@ impl Trust {
         }
         Ok(())
     }
+}
 
-    /// Checks a directly trusted certificate: its validity period, its purposes, and whether it was revoked.
-    fn check_trusted(&self, end: &EndEntityCert<'_>, now: UnixTime, purpose: Purpose) -> Result<(), Error> {
-        // No authorities are passed, so an otherwise valid certificate fails with `UnknownIssuer`.
-        match end.verify_for_usage(&[], &[], &[], now, purpose, None, None) {
-            Ok(_) | Err(Error::UnknownIssuer) => {}
-            Err(error) => return Err(error),
-        }
-        for list in self.revocations.iter().filter(|list| list.issuer() == end.issuer()) {
-            if list.find_serial(end.serial())?.is_some() {
-                return Err(Error::CertRevoked);
-            }
-        }
-        Ok(())
+/// Checks a directly trusted certificate: its validity period and its purposes.
+fn check_trusted(end: &EndEntityCert<'_>, now: UnixTime, purpose: Purpose) -> Result<(), Error> {
+    // No authorities are passed, so an otherwise valid certificate fails with `UnknownIssuer`.
+    match end.verify_for_usage(&[], &[], &[], now, purpose, None, None) {
+        Ok(_) | Err(Error::UnknownIssuer) => Ok(()),
+        Err(error) => Err(error),
     }
 }
 
@@ -362,15 +349,12 @@ fn rejection(error: Error) -> rustls::Error {
         Error::CertNotValidYet { time, not_before } => {
             CertificateError::NotValidYetContext { time, not_before }
         }
-        Error::CertRevoked => CertificateError::Revoked,
         // An authority with the issuer's name but a different key is not the issuer.
         Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
         Error::RequiredEkuNotFoundContext(context) => CertificateError::InvalidPurposeContext {
             required: purpose_of(context.required.oid_values().collect()),
             presented: context.present.into_iter().map(purpose_of).collect(),
         },
-        Error::InvalidCrlSignatureForPublicKey => return CertRevocationListError::BadSignature.into(),
-        Error::IssuerNotCrlSigner => return CertRevocationListError::IssuerInvalidForCrl.into(),
         Error::EndEntityUsedAsCa => {
             return refusal("the certificate that signed it is not an authority (CA:TRUE, keyCertSign)");
         }

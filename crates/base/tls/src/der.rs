@@ -4,6 +4,7 @@
 //! Also, [`element`] is part of the released API and accepts any tag, which that decoder does not.
 
 mod certificate;
+mod revocation_list;
 
 use std::net::IpAddr;
 
@@ -16,7 +17,7 @@ use rustls_pki_types::PrivateKeyDer;
 use sha2::{Digest, Sha256};
 
 pub use self::certificate::Certificate;
-pub(crate) use self::certificate::Extension;
+pub(crate) use self::{certificate::Extension, revocation_list::RevocationList};
 
 /// Tags (X.690, 8.1.2).
 pub(crate) const SEQUENCE: u8 = 0x30;
@@ -25,6 +26,8 @@ pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
 pub(crate) const OID: u8 = 0x06;
 const OCTET_STRING: u8 = 0x04;
+const UTC_TIME: u8 = 0x17;
+const GENERALIZED_TIME: u8 = 0x18;
 const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
 const UTF8_STRING: u8 = 0x0c;

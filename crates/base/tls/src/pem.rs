@@ -185,8 +185,11 @@ pub fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'stat
 }
 
 pub(crate) fn revocations_in(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
-    if der::element(bytes).is_some_and(|(tag, _, rest)| tag == der::SEQUENCE && rest.is_empty()) {
-        return Ok(vec![bytes.to_vec().into()]);
+    // Go ignores what follows a list, such as the newline that a template has added.
+    if der::RevocationList::parse(bytes).is_some()
+        || der::element(bytes).is_some_and(|(tag, _, rest)| tag == der::SEQUENCE && rest.is_empty())
+    {
+        return Ok(vec![first_element(bytes).to_vec().into()]);
     }
     let blocks = blocks(bytes)?;
     let lists: Vec<_> = blocks

@@ -3,11 +3,10 @@
 use std::{collections::BTreeSet, ops::Bound};
 
 use crypto::digest::{SHA256, digest};
-use webpki::{BorrowedCertRevocationList, CertRevocationList};
 
 use crate::{
     chain::may_sign,
-    der::{Certificate, common_name},
+    der::{Certificate, RevocationList, common_name},
     issued::{self, Signed},
 };
 
@@ -71,15 +70,12 @@ impl List {
         let signed = Signed::parse(der)?;
         let (authority, _) =
             named_in(der, authorities).find(|(_, one)| may_sign(one) && signed.is_by(one))?;
-        let list = BorrowedCertRevocationList::from_der(der).ok()?;
-        let entries =
-            list.into_iter().map(|entry| Some(issued::unpadded(entry.ok()?.serial_number).to_vec()));
         Some(List {
             id: issued::fingerprint(der),
             der: der.to_vec(),
             authority: authority.to_vec(),
             key: issued::key_id(authority)?,
-            entries: entries.collect::<Option<_>>()?,
+            entries: entries_of(der)?,
         })
     }
 
@@ -94,12 +90,23 @@ impl List {
     }
 }
 
+/// The entries of a list, whoever has signed it; `None` if it is malformed.
+pub(crate) fn entries_of(list: &[u8]) -> Option<Entries> {
+    Some(
+        RevocationList::parse(list)?
+            .serials
+            .into_iter()
+            .map(|serial| issued::unpadded(serial).to_vec())
+            .collect(),
+    )
+}
+
 /// The authorities that have the name of a list's issuer.
 pub(crate) fn named_in<'a>(
     list: &[u8],
     authorities: &'a [impl AsRef<[u8]>],
 ) -> impl Iterator<Item = (&'a [u8], Certificate<'a>)> {
-    let list = BorrowedCertRevocationList::from_der(list).ok().map(CertRevocationList::from);
+    let issuer = RevocationList::parse(list).map(|list| list.issuer);
     let parsed = authorities.iter().filter_map(|one| Some((one.as_ref(), Certificate::parse(one.as_ref())?)));
-    parsed.filter(move |(_, one)| list.as_ref().is_some_and(|list| list.issuer() == one.subject))
+    parsed.filter(move |(_, one)| issuer == Some(one.subject))
 }

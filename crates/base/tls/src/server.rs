@@ -272,7 +272,7 @@ impl ServerTls {
         let builder = self.builder()?;
         let mut has_stray_list = false;
         let users = self.verifier_without(|list, authorities| {
-            // The list of an intermediate authority can only be verified with the chain of a client.
+            // The list of an intermediate authority cannot be verified here, so it counts only while it is in the file.
             if !keeps_lists || revocation::named_in(list, authorities).next().is_none() {
                 return false;
             }

@@ -9,15 +9,14 @@ use rustls::{
     server::danger::{ClientCertVerified, ClientCertVerifier},
 };
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
-use webpki::{BorrowedCertRevocationList, CertRevocationList};
 
 use crate::{
     chain::{Purpose, Trust},
     distrust::{BARRED, Distrust},
-    issued::key_id,
+    issued::{key_id, serial},
     names::{CertNames, check_host},
     provider::ALGORITHMS,
-    revocation::{Entries, List},
+    revocation::{Entries, List, entries_of},
     version_1::{verify_tls12_signature, verify_tls13_signature},
 };
 
@@ -45,7 +44,9 @@ pub struct Verifier {
     optional: bool,
     /// The ids of the authorities' keys.
     keys: BTreeSet<String>,
-    /// The given lists that an authority has signed. `trust` applies only their serial numbers, and only to that authority.
+    /// The serial numbers in the given lists. As in etcd, they count whoever has signed the list or the certificate.
+    serials: Entries,
+    /// The given lists that an authority has signed. Only these can revoke names.
     lists: Vec<List>,
     distrust: Distrust,
 }
@@ -65,18 +66,18 @@ impl Verifier {
         for authority in &authorities {
             roots.add(authority.clone()).map_err(VerifierError::Authority)?;
         }
-        let list = |list: &CertificateRevocationListDer<'_>| {
-            let read = BorrowedCertRevocationList::from_der(list).and_then(|list| list.to_owned());
-            read.map(CertRevocationList::from).map_err(VerifierError::Revocations)
-        };
+        let mut serials = Entries::new();
+        for list in revocations {
+            serials.extend(entries_of(list).ok_or(VerifierError::Revocations(webpki::Error::BadDer))?);
+        }
         let lists = revocations.iter().filter_map(|list| List::verify(list, &authorities)).collect();
-        let revocations = revocations.iter().map(list).collect::<Result<_, _>>()?;
         let subjects = roots.subjects();
         Ok(Verifier {
             keys: authorities.iter().filter_map(|one| key_id(one)).collect(),
+            serials,
             lists,
             distrust: Distrust::default(),
-            trust: Trust { roots, certificates: authorities, revocations },
+            trust: Trust { roots, certificates: authorities },
             subjects,
             names,
             optional: false,
@@ -94,13 +95,14 @@ impl Verifier {
         let mut roots = RootCertStore::empty();
         let mut certificates = rustls_native_certs::load_native_certs().certs;
         certificates.retain(|authority| roots.add(authority.clone()).is_ok());
-        let trust = Trust { roots, certificates, revocations: Vec::new() };
+        let trust = Trust { roots, certificates };
         Verifier {
             trust,
             subjects: Vec::new(),
             names,
             optional: false,
             keys: BTreeSet::new(),
+            serials: Entries::new(),
             lists: Vec::new(),
             distrust: Distrust::default(),
         }
@@ -136,10 +138,13 @@ impl Verifier {
         certificate: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
     ) -> Result<(), CertificateError> {
-        if self.lists.iter().any(|list| list.revokes(certificate)) {
+        let chain = || iter::once(certificate).chain(others);
+        let is_listed = !self.serials.is_empty()
+            && chain().filter_map(|one| serial(one)).any(|serial| self.serials.contains(serial));
+        if is_listed || self.lists.iter().any(|list| list.revokes(certificate)) {
             return Err(CertificateError::Revoked);
         }
-        iter::once(certificate).chain(others).try_for_each(|one| self.distrust.check(one, &self.keys))
+        chain().try_for_each(|one| self.distrust.check(one, &self.keys))
     }
 
     fn check_names(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {

@@ -137,15 +137,18 @@ fn an_outdated_list_still_revokes() {
     }
 }
 
-/// A list revokes only certificates of its own authority. Other authorities may use the same serial numbers.
+/// As in etcd, only the serial numbers count.
 #[test]
-fn a_list_revokes_only_certificates_of_its_authority() {
-    let strangers = revocations(&root("stranger"), &[REVOKED], 2199);
-    let text = strangers.clone();
+fn a_list_revokes_whoever_has_signed_it() {
+    let text = revocations(&root("stranger"), &[REVOKED], 2199);
     let secure = Secure::try_new(&[], move |files, _| files.write("crl.pem", &text))
         .unwrap_or_else(|exit| panic!("{exit:?}"));
     let listeners = secure.listeners();
     let namesake = leaf(&secure.root, with_serial(REVOKED));
+    secure.assert_refused("revoked by a stranger's list", &listeners, &client(Some(&namesake)), "Revoked");
+    // An authority that was replaced often has the name of its successor.
+    let strangers = revocations(&root("root"), &[1], 2199);
+    secure.files().write("crl.pem", &strangers);
     for listener in &listeners {
         secure.assert_serves(listener);
         try_connect(listener, &client(Some(&namesake)))
@@ -156,20 +159,5 @@ fn a_list_revokes_only_certificates_of_its_authority() {
     for both in [strangers.clone() + &own, own.clone() + &strangers] {
         secure.files().write("crl.pem", &both);
         secure.assert_refused("revoked by the other list", &listeners, &client(Some(&namesake)), "Revoked");
-    }
-    // A list from another authority with the same name has an invalid signature, so no client is accepted.
-    secure.files().write("crl.pem", &revocations(&root("root"), &[1], 2199));
-    for identity in [&secure.good, &namesake] {
-        for listener in &listeners {
-            let since = secure.mark();
-            let refusal =
-                try_connect(listener, &client(Some(identity))).expect_err("accepted with a forged list");
-            let logged = secure.reason(listener, refusal.local, since);
-            assert!(logged.contains("invalid certificate revocation list"), "{}: {logged}", listener.name);
-        }
-    }
-    secure.files().write("crl.pem", &own);
-    for listener in &listeners {
-        secure.assert_serves(listener);
     }
 }

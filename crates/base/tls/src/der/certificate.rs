@@ -2,10 +2,10 @@
 
 use chrono::NaiveDate;
 
-use super::{BOOLEAN, EXTENSIONS, INTEGER, OCTET_STRING, OID, SEQUENCE, VERSION, element, elements};
-
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
+use super::{
+    BOOLEAN, EXTENSIONS, GENERALIZED_TIME, INTEGER, OCTET_STRING, OID, SEQUENCE, UTC_TIME, VERSION, element,
+    elements,
+};
 
 /// The fields of a certificate, without their tags and lengths. Nothing in them is verified.
 #[derive(Clone, Debug)]

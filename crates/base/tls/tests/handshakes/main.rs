@@ -6,6 +6,7 @@
 
 mod chains;
 mod generated;
+mod lists;
 
 use std::{fs, io, path::PathBuf, sync::Arc};
 
