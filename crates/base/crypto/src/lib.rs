@@ -9,9 +9,36 @@ pub use ring::{aead, digest, hkdf, hmac, pbkdf2, rand, signature};
 use rustls::crypto::CryptoProvider;
 pub use rustls::crypto::ring::sign::any_supported_type as signing_key;
 
-/// The algorithms for TLS. X25519MLKEM768 is the first key exchange, as in Go.
+/// The algorithms for TLS. X25519MLKEM768 is the first key exchange, unless `GODEBUG` has `tlsmlkem=0`, as in Go. Its
+/// key share makes the first message span two packets, which some firewalls drop.
 pub fn tls_provider() -> CryptoProvider {
+    provider_for(&std::env::var_os("GODEBUG").unwrap_or_default().to_string_lossy())
+}
+
+fn provider_for(godebug: &str) -> CryptoProvider {
     let mut provider = rustls::crypto::ring::default_provider();
-    provider.kx_groups.insert(0, &hybrid::X25519MlKem768);
+    if godebug.rsplit(',').find_map(|setting| setting.strip_prefix("tlsmlkem=")) != Some("0") {
+        provider.kx_groups.insert(0, &hybrid::X25519MlKem768);
+    }
     provider
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::NamedGroup;
+
+    use super::*;
+
+    #[test]
+    fn the_last_setting_decides_about_the_hybrid() {
+        for (godebug, first) in [
+            ("", NamedGroup::X25519MLKEM768),
+            ("tlsmlkem=0", NamedGroup::X25519),
+            ("http2client=0,tlsmlkem=1,tlsmlkem=0,x=1", NamedGroup::X25519),
+            ("tlsmlkem=0,tlsmlkem=1", NamedGroup::X25519MLKEM768),
+            ("tlssecpmlkem=0", NamedGroup::X25519MLKEM768),
+        ] {
+            assert_eq!(provider_for(godebug).kx_groups[0].name(), first, "{godebug}");
+        }
+    }
 }
