@@ -90,13 +90,18 @@ impl Disk for RealDisk {
     fn free_bytes(&self, path: &Path) -> io::Result<u64> {
         let found = rustix::fs::statvfs(or_current(path))?;
         // `f_bavail` excludes the space that is reserved for root.
-        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+        Ok(bytes_of(found.f_bavail, &found))
     }
 
     fn total_bytes(&self, path: &Path) -> io::Result<u64> {
         let found = rustix::fs::statvfs(or_current(path))?;
-        Ok(found.f_blocks.saturating_mul(found.f_frsize))
+        Ok(bytes_of(found.f_blocks, &found))
     }
+}
+
+/// The size of so many blocks. A file system without a limit, such as ramfs, reports that it has no blocks at all.
+fn bytes_of(blocks: u64, system: &rustix::fs::StatVfs) -> u64 {
+    if system.f_blocks == 0 { u64::MAX } else { blocks.saturating_mul(system.f_frsize) }
 }
 
 /// The parent of a name without a directory is an empty path, which the kernel does not accept.
@@ -334,6 +339,15 @@ mod tests {
         assert!(RealDisk.total_bytes(dir.path()).unwrap() >= free);
         let absent = RealDisk.free_bytes(&dir.path().join("absent"));
         assert_eq!(absent.err().unwrap().kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn a_file_system_without_a_size_is_not_full() {
+        let mut system = rustix::fs::statvfs(".").unwrap();
+        for (blocks, free) in [(0, u64::MAX), (1, 0)] {
+            system.f_blocks = blocks;
+            assert_eq!(bytes_of(0, &system), free);
+        }
     }
 
     #[test]
