@@ -1,12 +1,11 @@
-//! Connects to a host that has IPv4 and IPv6 addresses. If the packets of one family are lost, an attempt
-//! only ends with the caller's timeout, so both families are tried in parallel (RFC 8305; upstream: Go's
-//! `net.Dialer`).
+//! Connects to a host that has several addresses. If the packets for one address or family are lost, an attempt only
+//! ends with the caller's timeout, so the next one starts beside it (RFC 8305).
 
 use std::{
     future::Future,
     io,
     net::{IpAddr, SocketAddr},
-    pin::pin,
+    pin::{Pin, pin},
     time::Duration,
 };
 
@@ -15,39 +14,50 @@ use tokio::{
     time::timeout,
 };
 
-/// Head start for the family of the first address, which the system prefers.
+/// Head start of each address over the next.
 const HEAD_START: Duration = Duration::from_millis(300);
 
-/// Connects to one of these addresses: the two families race, the addresses of one family are tried in order.
-/// If `source` is set, connections are bound to that local address.
+/// Connects to one of these addresses. The families alternate, beginning with the first address, which the system
+/// prefers. If `source` is set, connections are bound to that local address.
 pub async fn connect(addresses: &[SocketAddr], source: Option<IpAddr>) -> io::Result<TcpStream> {
-    if let Some(source) = source {
-        return connect_from(source, addresses).await;
-    }
-    let prefers_v4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
-    let (preferred, others): (Vec<SocketAddr>, Vec<SocketAddr>) =
+    let prefers_v4 = source.or(addresses.first().map(SocketAddr::ip)).is_some_and(|ip| ip.is_ipv4());
+    let (mut ordered, others): (Vec<SocketAddr>, Vec<SocketAddr>) =
         addresses.iter().copied().partition(|address| address.is_ipv4() == prefers_v4);
-    let first = async move { TcpStream::connect(&preferred[..]).await };
-    // This fails immediately if there is no second family. The first attempt then continues alone.
-    let second = async move { TcpStream::connect(&others[..]).await };
-    race(first, second).await
+    match source {
+        None => {
+            for (number, other) in others.into_iter().enumerate() {
+                ordered.insert((2 * number + 1).min(ordered.len()), other);
+            }
+        }
+        // A local address can only reach addresses of its own family.
+        Some(source) if ordered.is_empty() => {
+            let text = format!("the member has no address that can be reached from {source}");
+            return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
+        }
+        Some(_) => {}
+    }
+    first_of(&ordered, &|address| connect_to(address, source)).await
 }
 
-/// Connects from a given local address, which can only reach addresses of its own family.
-async fn connect_from(source: IpAddr, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut failed = io::Error::new(
-        io::ErrorKind::AddrNotAvailable,
-        format!("the member has no address that can be reached from {source}"),
-    );
-    for address in addresses.iter().filter(|address| address.is_ipv4() == source.is_ipv4()) {
-        let socket = if source.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+async fn connect_to(address: SocketAddr, source: Option<IpAddr>) -> io::Result<TcpStream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    if let Some(source) = source {
         socket.bind(SocketAddr::new(source, 0))?;
-        match socket.connect(*address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => failed = error,
-        }
     }
-    Err(failed)
+    socket.connect(address).await
+}
+
+/// Races the attempt for each address against those for the later ones.
+fn first_of<'a, T: Send + 'a, F: Future<Output = io::Result<T>> + Send + 'a>(
+    addresses: &'a [SocketAddr],
+    attempt: &'a (impl Fn(SocketAddr) -> F + Sync),
+) -> Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>> {
+    Box::pin(async move {
+        match addresses.split_first() {
+            Some((first, later)) => race(attempt(*first), first_of(later, attempt)).await,
+            None => Err(io::Error::new(io::ErrorKind::InvalidInput, "could not resolve to any address")),
+        }
+    })
 }
 
 /// The result of the first attempt that succeeds. The second starts after [`HEAD_START`], or as soon as the
@@ -97,6 +107,14 @@ mod tests {
         assert_eq!(winner(ready(Ok(1)), pending()).await, Ok(1));
         assert_eq!(winner(fails("first"), ready(Ok(2))).await, Ok(2));
         assert_eq!(winner(fails("first"), fails("second")).await, Err("first".into()));
+    }
+
+    #[tokio::test]
+    async fn silent_addresses_do_not_hide_a_later_one() {
+        let addresses = [1, 2, 3].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let attempt =
+            |address: SocketAddr| async move { if address.port() == 3 { Ok(3) } else { pending().await } };
+        assert_eq!(winner(first_of(&addresses, &attempt), pending()).await, Ok(3));
     }
 
     #[tokio::test]
