@@ -12,6 +12,7 @@ mod pool;
 mod race;
 mod reason;
 mod tls;
+mod tunnel;
 
 pub use connection::Silence;
 pub(crate) use connection::{Connection, SILENT};
@@ -26,3 +27,4 @@ pub use pool::BadEndpoint;
 pub(crate) use pool::{Pool, PoolOptions};
 pub(crate) use reason::of as reason_of;
 pub(crate) use tls::read as read_tls;
+pub use tunnel::{Proxy, use_proxies};

@@ -26,7 +26,10 @@ pub use crate::{
         retry::Pause,
         together::{NO_WATCH, Reply, Together},
     },
-    net::{BadEndpoint, Endpoint, Io, Requests, Silence, frame, host_of, with_usual_port, without_login},
+    net::{
+        BadEndpoint, Endpoint, Io, Proxy, Requests, Silence, frame, host_of, use_proxies, with_usual_port,
+        without_login,
+    },
     recipes::{Standing, lost_lease},
 };
 

@@ -11,6 +11,7 @@ mod flag;
 mod output;
 mod password;
 mod print;
+mod proxy;
 mod text;
 
 use std::{path::PathBuf, process::ExitCode};
@@ -61,6 +62,7 @@ pub fn run(words: &[String], usual: Usual) -> ExitCode {
         return end(Err(fail::Failed::error(text)));
     }
     let variables = variables.filter(|(name, _)| !usual.ignored.contains(name)).collect();
+    proxy::follow_environment();
     let context = Context { usual, ..Context::new(call, words, variables) };
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,

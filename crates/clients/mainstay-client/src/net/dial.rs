@@ -18,7 +18,13 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use super::{Endpoint, connection::Load, race::first, reason};
+use super::{
+    Endpoint,
+    connection::Load,
+    race::first,
+    reason,
+    tunnel::{self, Proxy},
+};
 
 /// Idle time before TCP keepalive probes start, as in Go. Connections without calls are not pinged, so the loss of a
 /// machine would otherwise go unnoticed.
@@ -45,18 +51,30 @@ pub(crate) async fn dial(
 ) -> io::Result<Box<dyn Io>> {
     let socket: Box<dyn Io> = match &endpoint.socket {
         Some(path) => Box::new(UnixStream::connect(path).await?),
-        None => {
-            // A name can have several addresses, and some of them may not respond.
-            let addresses = lookup_host((endpoint.host(), endpoint.port())).await?;
-            let none = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
-            let socket = first(addresses.map(TcpStream::connect), none).await?;
-            prepare(&socket)?;
-            Box::new(socket)
-        }
+        None => Box::new(match tunnel::proxy_for(endpoint) {
+            Some(proxy) => through(&proxy, endpoint).await?,
+            None => connect(endpoint.host(), endpoint.port()).await?,
+        }),
     };
     let Some(tls) = tls else { return Ok(socket) };
     let name = ServerName::try_from(name.unwrap_or(endpoint.host()).to_owned()).map_err(io::Error::other)?;
     Ok(Box::new(TlsConnector::from(tls).connect(name, socket).await?))
+}
+
+async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    // A name can have several addresses, and some of them may not respond.
+    let addresses = lookup_host((host, port)).await?;
+    let none = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
+    let socket = first(addresses.map(TcpStream::connect), none).await?;
+    prepare(&socket)?;
+    Ok(socket)
+}
+
+async fn through(Proxy { host, port, login }: &Proxy, endpoint: &Endpoint) -> io::Result<TcpStream> {
+    let failed = |error: io::Error| io::Error::other(format!("the proxy at {host}, port {port}: {error}"));
+    let mut socket = connect(host, *port).await.map_err(failed)?;
+    tunnel::open(&mut socket, &endpoint.authority, login.as_deref()).await.map_err(failed)?;
+    Ok(socket)
 }
 
 /// Sets the options of a new connection.
