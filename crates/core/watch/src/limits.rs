@@ -93,6 +93,15 @@ impl Limits {
         Limits { fragment_bytes: max_request_bytes.saturating_add(GRPC_OVERHEAD_BYTES), ..Limits::default() }
     }
 
+    /// Lowers the memory for large revisions to `bytes`. The event of one put always fits, with its previous pair.
+    #[must_use]
+    pub fn with_large_replies(self, bytes: usize) -> Limits {
+        let large_replies_bytes_max = bytes.max(self.fragment_bytes.saturating_mul(2));
+        // Below this size, a revision is in memory as rows, and again in each reply.
+        let large_bytes = self.large_bytes.min(large_replies_bytes_max / 4);
+        Limits { large_replies_bytes_max, large_bytes, ..self }
+    }
+
     /// Whether these previous rows can be read immediately.
     pub(crate) fn are_few<'a>(&self, rows: impl Iterator<Item = &'a RowRef>) -> bool {
         let mut count = 0;

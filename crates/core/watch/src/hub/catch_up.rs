@@ -177,8 +177,15 @@ impl Hub {
     }
 
     fn serve(&mut self, served: Vec<Slot>, slice: &Slice, matches: &mut Matches) {
+        let recent = &self.recent.slice;
+        // The revisions in memory may show that a watcher has no events after the slice.
+        let later = (slice.to < self.head && recent.from <= slice.to + 1)
+            .then(|| Matches::new(&self.registry, &served, recent));
         for slot in served {
-            self.serve_watcher(slot, slice, matches);
+            let group = self.registry.watchers[slot].group;
+            let is_final = slice.to >= self.head
+                || later.as_ref().is_some_and(|later| !later.has_after(group, &self.recent.slice, slice.to));
+            self.serve_watcher(slot, slice, matches, is_final);
         }
     }
 
@@ -241,10 +248,9 @@ impl Hub {
         matches!(self.registry.watchers[slot].state, State::Lagging(Lag::Round(_)))
     }
 
-    /// Sends a watcher the events of `slice`, as far as its stream accepts them.
-    fn serve_watcher(&mut self, slot: Slot, slice: &Slice, matches: &mut Matches) {
+    /// Sends a watcher the events of `slice`, as far as its stream accepts them. `is_final` if it has no events after the slice.
+    fn serve_watcher(&mut self, slot: Slot, slice: &Slice, matches: &mut Matches, is_final: bool) {
         self.registry.leave_queue(slot);
-        let header = self.outbox.header(self.head);
         loop {
             let watcher = &mut self.registry.watchers[slot];
             let takes_events = self.outbox.takes_events(watcher.stream);
@@ -259,6 +265,9 @@ impl Hub {
                 Next::Reply { first, last, body, events } => {
                     watcher.advance(first, last + 1);
                     if events > 0 {
+                        // Some clients resume after the revision in the header.
+                        let is_last = is_final && !matches.has_after(watcher.group, slice, last);
+                        let header = self.outbox.header(if is_last { self.head } else { last });
                         self.outbox.send_events(watcher, header, &body, events);
                     }
                 }

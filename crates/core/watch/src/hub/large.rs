@@ -322,7 +322,7 @@ impl Hub {
                 return self.registry.owe(slot, main, Wait::Stream);
             }
             watcher.advance(main, main + 1);
-            let header = self.outbox.header(self.head);
+            let header = self.outbox.header(main);
             self.outbox.send_split(watcher, header, body, *events, |head_len, limit| {
                 fragments.entry(head_len).or_insert_with(|| split(body, marks, head_len, limit)).clone()
             });

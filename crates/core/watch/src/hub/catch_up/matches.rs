@@ -124,6 +124,12 @@ impl Matches {
         missing.collect()
     }
 
+    /// Whether a group has events in `slice` after the revision `main`.
+    pub(in crate::hub) fn has_after(&self, group: GroupId, slice: &Slice, main: i64) -> bool {
+        let last = self.groups.get(&group).and_then(|group| group.found.last());
+        last.is_some_and(|(batch, _)| slice.batches[*batch].main > main)
+    }
+
     /// Returns what `watcher`, which must be one of those served, receives next from `slice`.
     pub(in crate::hub) fn next(&mut self, watcher: &Watcher, slice: &Slice, limits: ReplyLimits) -> Next {
         let group = self.groups.get_mut(&watcher.group).expect("the group of a served watcher was matched");

@@ -77,3 +77,18 @@ fn a_large_reply_takes_its_memory_until_it_is_sent() {
     world.create(streams[2], Create { start_revision: 9, ..with_prev() });
     assert_eq!(world.drain(streams[2])[1].events.len(), KEYS.len());
 }
+
+#[test]
+fn a_share_of_memory_also_bounds_a_revision_with_few_changes() {
+    for (share, is_canceled) in [(5_000, true), (10_000, false)] {
+        let limits = Limits { fragment_bytes: 1, prev_bytes_max: 1, ..Limits::default() };
+        let mut world = World::new(limits.with_large_replies(share));
+        world.store.real = Some(Backing::new());
+        KEYS.iter().for_each(|key| world.write(&[put(key, &key.repeat(1_000))]));
+        let stream = world.open(1);
+        world.create(stream, with_prev());
+        world.write(&KEYS.map(delete));
+        let reply = &world.drain(stream)[1];
+        assert_eq!((reply.canceled, reply.events.is_empty()), (is_canceled, is_canceled));
+    }
+}

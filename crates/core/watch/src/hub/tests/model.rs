@@ -224,7 +224,7 @@ impl Seen {
         assert_eq!(self.parts.unwrap_or(revision), revision, "parts have the same header");
         self.parts = reply.fragment.then_some(revision);
         if !reply.fragment {
-            assert!(self.is_settled(store, self.last.main), "a revision was split");
+            assert!(self.is_settled(store, revision), "the header names events that are still to come");
         }
     }
 

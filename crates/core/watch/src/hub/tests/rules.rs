@@ -251,6 +251,21 @@ fn r5_7_synced_watchers_get_one_revision_per_reply() {
 }
 
 #[test]
+fn r5_7_only_the_last_reply_names_the_revision_of_the_store() {
+    for (later, expected) in [("b", vec![row(1, 4, "a@2")]), ("a", vec![row(1, 2, "a@2"), row(1, 4, "a@3")])]
+    {
+        let (mut world, stream) = world();
+        // Only revisions after the first watcher stay in memory.
+        world.write(&[put("a", "1")]);
+        world.create(stream, on("x"));
+        world.write(&[put(later, "1")]);
+        world.write(&[put("b", "1")]);
+        world.create(stream, Create { start_revision: 2, ..on("a") });
+        assert_eq!(summary(&world.drain(stream)[2..]), expected);
+    }
+}
+
+#[test]
 fn r5_7_catching_up_gets_up_to_1000_revisions_per_reply() {
     for (mut world, stream) in [world(), forgetful()] {
         for _ in 0..2500 {
@@ -260,7 +275,8 @@ fn r5_7_catching_up_gets_up_to_1000_revisions_per_reply() {
         let replies = world.drain(stream);
         let counts: Vec<usize> = replies[1..].iter().map(|reply| reply.events.len()).collect();
         assert_eq!(counts, [1000, 1000, 500]);
-        assert!(replies[1..].iter().all(|reply| reply.header == header(2501)), "the store's revision");
+        let headers: Vec<_> = replies[1..].iter().map(|reply| reply.header).collect();
+        assert_eq!(headers, [1001, 2001, 2501].map(header));
         world.write(&[put("a", "2")]);
         assert_eq!(summary(&world.drain(stream)), [row(0, 2502, "a@2502")]);
     }

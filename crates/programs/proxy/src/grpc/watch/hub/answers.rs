@@ -23,7 +23,8 @@ impl Hub {
         let Reply { head, events } = Reply::read(message, &self.namespace)?;
         let Some(session) = self.sessions.get_mut(&id) else { return Ok(()) };
         let header = head.header.unwrap_or_default();
-        if header.revision > 0 {
+        // A reply for a watch that is catching up may name an old revision.
+        if header.revision > if events.is_some() { session.header.revision } else { 0 } {
             session.header = header;
         }
         let source = head.watch_id;
@@ -44,6 +45,7 @@ impl Hub {
     fn created(&mut self, id: SourceId, header: &ResponseHeader) {
         let Some(source) = self.sources.get_mut(&id) else { return };
         source.created = true;
+        source.created_at = header.revision;
         if source.next == 0 {
             source.next = header.revision + 1;
             source.given = source.next;
@@ -100,7 +102,7 @@ impl Hub {
         let Some(source) = self.sources.get_mut(&id) else { return };
         source.next = events.last + 1;
         source.given = source.next;
-        source.live |= header.revision <= events.last;
+        source.live |= header.revision.max(source.created_at) <= events.last;
         self.replies_shared += source.watchers.len().saturating_sub(1) as u64;
         let mut behind = Vec::new();
         for &(client_id, watcher_id) in &source.watchers {

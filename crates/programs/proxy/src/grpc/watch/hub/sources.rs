@@ -59,6 +59,8 @@ pub(super) struct Source {
     /// Watchers have not received any event at or after this revision.
     pub(super) given: i64,
     pub(super) created: bool,
+    /// The revision of the store when it created the watch.
+    pub(super) created_at: i64,
     /// Whether the source has caught up with the current revision.
     pub(super) live: bool,
     pub(super) watchers: BTreeSet<(ClientId, i64)>,
@@ -132,6 +134,7 @@ impl Hub {
             next: watcher.next,
             given: watcher.next,
             created: false,
+            created_at: 0,
             live: false,
             watchers: BTreeSet::from([(id, watcher_id)]),
         };
