@@ -19,8 +19,8 @@ pub(crate) enum Keys {
     /// One key.
     One(Key),
     /// Any number of keys. The set stays in this form when it shrinks. It is copied on write while a reader is listing
-    /// it.
-    Many(Arc<BTreeSet<Key>>),
+    /// it. The number is the total length of the keys.
+    Many(Arc<BTreeSet<Key>>, usize),
 }
 
 impl Keys {
@@ -29,9 +29,15 @@ impl Keys {
         match self {
             Keys::None => *self = Keys::One(key),
             Keys::One(first) if *first == key => {}
-            Keys::One(first) => *self = Keys::Many(Arc::new(BTreeSet::from([first.clone(), key]))),
-            Keys::Many(set) => {
-                Arc::make_mut(set).insert(key);
+            Keys::One(first) => {
+                let bytes = first.len() + key.len();
+                *self = Keys::Many(Arc::new(BTreeSet::from([first.clone(), key])), bytes);
+            }
+            Keys::Many(set, bytes) => {
+                let len = key.len();
+                if Arc::make_mut(set).insert(key) {
+                    *bytes += len;
+                }
             }
         }
     }
@@ -45,8 +51,10 @@ impl Keys {
                     *self = Keys::None;
                 }
             }
-            Keys::Many(set) => {
-                Arc::make_mut(set).remove(key);
+            Keys::Many(set, bytes) => {
+                if Arc::make_mut(set).remove(key) {
+                    *bytes -= key.len();
+                }
             }
         }
     }
@@ -56,7 +64,16 @@ impl Keys {
         match self {
             Keys::None => 0,
             Keys::One(_) => 1,
-            Keys::Many(set) => set.len(),
+            Keys::Many(set, _) => set.len(),
+        }
+    }
+
+    /// The total length of the keys.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Keys::None => 0,
+            Keys::One(key) => key.len(),
+            Keys::Many(_, bytes) => *bytes,
         }
     }
 
@@ -65,7 +82,7 @@ impl Keys {
         match self {
             Keys::None => None,
             Keys::One(key) => (**key >= *from).then_some(key),
-            Keys::Many(set) => set.range::<[u8], _>((Included(from), Unbounded)).next(),
+            Keys::Many(set, _) => set.range::<[u8], _>((Included(from), Unbounded)).next(),
         }
     }
 
@@ -74,7 +91,7 @@ impl Keys {
         let (one, many) = match self {
             Keys::None => (None, None),
             Keys::One(key) => (Some(key), None),
-            Keys::Many(set) => (None, Some(set.iter())),
+            Keys::Many(set, _) => (None, Some(set.iter())),
         };
         one.into_iter().chain(many.into_iter().flatten())
     }
@@ -94,6 +111,7 @@ mod tests {
         keys.remove(b"absent");
         let left: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
         assert_eq!(left, [b"a", b"c"]);
+        assert_eq!(keys.bytes(), 2);
         keys.remove(b"a");
         keys.remove(b"c");
         assert_eq!(keys.iter().count(), 0);

@@ -214,11 +214,16 @@ impl Leases {
         self.by_id.get(&id).map_or(0, |lease| lease.keys.len())
     }
 
+    /// The total length of the keys of the lease `id`.
+    pub fn key_bytes(&self, id: LeaseId) -> usize {
+        self.by_id.get(&id).map_or(0, |lease| lease.keys.bytes())
+    }
+
     /// The current keys of the lease `id`, in a form that another thread can read without a copy; `None` if the lease
     /// has never had more than one key.
     pub fn shared_keys(&self, id: LeaseId) -> Option<Arc<BTreeSet<Key>>> {
         match &self.by_id.get(&id)?.keys {
-            Keys::Many(set) => Some(Arc::clone(set)),
+            Keys::Many(set, _) => Some(Arc::clone(set)),
             Keys::None | Keys::One(_) => None,
         }
     }

@@ -16,6 +16,8 @@ pub struct MemoryShares {
     pub backlog: Option<u64>,
     /// The positions of rows that slow readers have yet to read.
     pub detached_rows: u64,
+    /// The replies to watchers for large revisions, which are built while a deletion still has its share.
+    pub large_replies: u64,
     /// Deleted keys that the database does not have yet.
     pub deletions: Option<u64>,
 }
@@ -31,6 +33,7 @@ impl MemoryShares {
             log_since_snapshot: share(4, 256 << 20),
             backlog: limit.map(|bytes| bytes / 16),
             detached_rows: share(16, 256 << 20),
+            large_replies: share(8, 256 << 20),
             deletions: limit.map(|bytes| bytes / 2),
         }
     }

@@ -52,6 +52,32 @@ func TestRestartWithinLimit(t *testing.T) {
 	wantKeys(t, c.Members[0], "busy/", 5)
 }
 
+// The previous pairs of one deletion exceed the limit.
+func TestWatcherWithinLimit(t *testing.T) {
+	s := limited(t, 1).Members[0]
+	c := s.Client(t)
+	for i := range 200 {
+		put(t, c, fmt.Sprint("a/", i), 1_000_000)
+	}
+	keys := below("a/")
+	deleted, err := c.KV.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: keys.Key, RangeEnd: keys.RangeEnd})
+	check(t, err)
+	for _, prev := range []bool{true, false} {
+		stream, err := c.Watch.Watch(t.Context())
+		check(t, err)
+		create := &pb.WatchCreateRequest{Key: keys.Key, RangeEnd: keys.RangeEnd, StartRevision: deleted.Header.Revision, PrevKv: prev}
+		check(t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}))
+		_, err = stream.Recv()
+		check(t, err)
+		reply, err := stream.Recv()
+		check(t, err)
+		if reply.Canceled != prev || (len(reply.Events) == 200) == prev {
+			t.Fatalf("prev_kv %v: %d events, reason %q", prev, len(reply.Events), reply.CancelReason)
+		}
+	}
+	withinLimit(t, s, "watching")
+}
+
 // The others have no limit, and a database that is larger than this member's.
 func TestInstallAndRepairWithinLimit(t *testing.T) {
 	long(t)

@@ -93,7 +93,8 @@ impl Core {
             TokenKind::Simple { ttl } => ttl,
             TokenKind::Signed | TokenKind::None => Duration::ZERO,
         };
-        let limits = watch::Limits::for_request_bytes(config.request_bytes_max);
+        let limits = watch::Limits::for_request_bytes(config.request_bytes_max)
+            .with_large_replies(config.memory.large_replies as usize);
         let limits = watch::Limits {
             large_rows: config.work_limits.slice_rows,
             queued_bytes_max: config.watch_queue_bytes_max,

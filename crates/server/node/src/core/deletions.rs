@@ -4,7 +4,9 @@
 //!
 //! The end of a lease deletes its keys and cannot be refused. The puts that would attach too many are refused instead.
 
-use mvcc::Keys;
+use std::ops::ControlFlow;
+
+use mvcc::Usage;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
 use state::{State, Subject};
 use types::{KeyRange, LeaseId};
@@ -15,8 +17,6 @@ use crate::api::{Error, write::Risks};
 /// The memory of a deleted key, besides the copies of the key itself.
 const KEY_BYTES: u64 = 480;
 const KEY_COPIES: u64 = 3;
-/// The length of the keys in a range is estimated from this many.
-const SAMPLED_KEYS: usize = 16;
 /// Deletions of up to this many keys always pass.
 pub(super) const FEW_KEYS: u64 = 256;
 
@@ -34,32 +34,43 @@ pub(super) fn check(
     let Risks { deleted, leased, .. } = risks;
     for (lease, key) in leased {
         let lease = LeaseId(*lease);
-        let first_len = state.leases().keys(lease).next().map_or(0, |first| first.len());
-        let keys_max = (bytes_max / key_bytes(key.len().max(first_len))).max(FEW_KEYS);
-        if state.leases().key_count(lease) as u64 >= keys_max && state.leases().lease_of(key) != Some(lease) {
+        let count = state.leases().key_count(lease) as u64;
+        let length = (state.leases().key_bytes(lease) + key.len()) as u64;
+        let keys_max = (bytes_max / key_bytes(length.div_ceil(count + 1))).max(FEW_KEYS);
+        if count >= keys_max && state.leases().lease_of(key) != Some(lease) {
             judge(state, subject, &PutRequest { key: key.clone(), ..PutRequest::default() })?;
             return Err(Error::LeaseTooLarge { keys_max });
         }
     }
     let merged = merge(deleted.clone());
-    let counts: Vec<u64> = merged.iter().map(|range| state.store().usage(range).keys).collect();
-    let keys: u64 = counts.iter().sum();
-    let Some((_, largest)) =
-        counts.iter().zip(&merged).max_by_key(|(count, _)| **count).filter(|_| keys > FEW_KEYS)
-    else {
-        return Ok(());
-    };
-    let sample =
-        state.store().first_rows(largest, 0, SAMPLED_KEYS, Keys::Include).map_err(state::Failure::from)?.rows;
-    let each = key_bytes(sample.iter().map(|row| row.key.len()).sum::<usize>() / sample.len().max(1));
-    if keys * each <= bytes_max {
+    let mut usage = Usage::default();
+    merged.iter().for_each(|range| usage += state.store().usage(range));
+    let keys = usage.keys;
+    // A row contains its key, so most deletions pass without a look at their keys.
+    if keys <= FEW_KEYS || keys * KEY_BYTES + KEY_COPIES * usage.live_bytes <= bytes_max {
         return Ok(());
     }
-    // The error tells how many keys there are, so check the permissions first.
+    // Only permitted users may cause that work, or learn from the error how many keys there are.
     for KeyRange { key, end } in deleted.iter().cloned() {
         judge(state, subject, &DeleteRangeRequest { key, range_end: end, prev_kv: false })?;
     }
-    Err(Error::DeletionTooLarge { keys, keys_max: bytes_max / each })
+    // If there are too many keys of any length, the length matters only for the error's advice.
+    let measured = if keys * KEY_BYTES > bytes_max { FEW_KEYS } else { keys };
+    let keys_max = bytes_max / key_bytes(mean_length(state, &merged, measured));
+    if keys <= keys_max { Ok(()) } else { Err(Error::DeletionTooLarge { keys, keys_max }) }
+}
+
+/// The mean length of the first `keys` keys of these ranges, rounded up.
+fn mean_length(state: &State, ranges: &[KeyRange], keys: u64) -> u64 {
+    let (mut left, mut length, mut looks) = (keys, 0, usize::MAX);
+    ranges.iter().find_map(|range| {
+        state.store().usage_by_key(range, i64::MAX, &mut looks, |key, usage, _| {
+            left -= usage.keys;
+            length += usage.keys * key.len() as u64;
+            if left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })
+    });
+    length.div_ceil(keys)
 }
 
 /// Whether so many rows wait for the backend that further entries must wait. Deletions that fit one by one would
@@ -68,8 +79,8 @@ pub(super) fn is_backlogged(state: &State, bytes_max: Option<u64>) -> bool {
     bytes_max.is_some_and(|max| state.store().pending_rows() as u64 * KEY_BYTES > max / 4)
 }
 
-fn key_bytes(key_len: usize) -> u64 {
-    KEY_BYTES + KEY_COPIES * key_len as u64
+fn key_bytes(key_len: u64) -> u64 {
+    KEY_BYTES + KEY_COPIES * key_len
 }
 
 /// The same keys in ranges that do not overlap. Both branches of a transaction count.

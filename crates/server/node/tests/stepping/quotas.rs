@@ -368,6 +368,27 @@ fn leases_are_limited_for_each_user() {
 }
 
 #[test]
+fn short_keys_at_the_ends_do_not_hide_long_ones() {
+    let memory = node::MemoryShares::of(Some(400_000));
+    let mut member = Member::with(Config { memory, ..config() }, SimDisk::new());
+    member
+        .run(async |port, caller| port.lease_grant(caller, pb::LeaseGrantRequest { id: 1, ttl: 600 }).await)
+        .unwrap();
+    let mut attach = |key: String| {
+        member
+            .run(async |port, caller| port.put(caller, pb::PutRequest { lease: 1, ..put_of(&key, 1) }).await)
+    };
+    (0..20).for_each(|n| _ = attach(format!("a{n}")).unwrap());
+    (0..236).for_each(|n| _ = attach(format!("b{n:0500}")).unwrap());
+    assert_eq!(attach("c".into()).err(), Some(Error::LeaseTooLarge { keys_max: 256 }));
+    member.put("c", 1).unwrap();
+    assert!(matches!(member.delete("a", "d"), Err(Error::DeletionTooLarge { keys: 257, .. })));
+    // Values do not count.
+    (0..300).for_each(|n| _ = member.put(&format!("d{n}"), 500).unwrap());
+    assert_eq!(member.delete("d", "e"), Ok(300));
+}
+
+#[test]
 fn deletions_and_leases_stay_within_the_memory_limit() {
     let memory = node::MemoryShares::of(Some(400_000));
     let mut member = Member::with(Config { memory, ..config() }, SimDisk::new());
