@@ -19,6 +19,7 @@ mod membership;
 mod outgrown;
 mod plaintext;
 mod repair;
+mod restored;
 
 use std::{
     io,
@@ -255,7 +256,10 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
         let payloads = Payloads { applied: state.applied(), bytes_max };
         let open = || Wal::open_from(Arc::clone(disk), &config.wal_dir(), options.clone(), start, payloads);
         let (wal, recovered) =
-            lock::open_when_free(config, &config.wal_dir(), lock::LOG_TIMEOUT, is_locked, open)?;
+            match lock::open_when_free(config, &config.wal_dir(), lock::LOG_TIMEOUT, is_locked, open) {
+                Err(error) if restored::forget_earlier_log(config, &**disk, &db, &error)? => open()?,
+                opened => opened?,
+            };
         return resume(config, disk, has_peers, wal, recovered, db, state);
     }
     if state.applied() > 0 {
@@ -268,6 +272,7 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
     }
     let founding = Founding::of(config, has_peers)?;
     replace::begin(config, &**disk, founding.metadata.node_id)?;
+    claim::set_awaited(config, &**disk, founding.restored)?;
     let wal = Wal::create(Arc::clone(disk), &config.wal_dir(), founding.metadata, options)?;
     begin(wal, db, state, founding)
 }
@@ -367,7 +372,7 @@ fn take_received(config: &Config, disk: &Arc<dyn Disk>, index: u64) -> Result<(D
 /// Writes the first entries of a new cluster, already committed. A member that joins a cluster gets its
 /// entries from the others.
 fn begin(mut wal: Wal, db: Db, state: State, founding: Founding) -> Result<Opened, BootError> {
-    let Founding { metadata, entries, joined } = founding;
+    let Founding { metadata, entries, joined, .. } = founding;
     let hard_state = match entries.len() as u64 {
         0 => HardState::default(),
         commit => HardState { term: 1, vote: 0, commit },
@@ -410,7 +415,8 @@ fn resume(
     let last = entries.last().map_or(start.index, |entry| entry.index);
     if last == 0 && applied == 0 && *hard_state == HardState::default() {
         // The power failed between the creation of the log and its first entries.
-        let given = replace::was_begun(config, &**disk, recovered.metadata.node_id)?;
+        let given = replace::was_begun(config, &**disk, recovered.metadata.node_id)?
+            || claim::awaited(config, &**disk).is_some();
         let founding = Founding::again(config, has_peers, recovered.metadata, given)?;
         return begin(wal, db, state, founding);
     }

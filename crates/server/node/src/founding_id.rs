@@ -65,7 +65,7 @@ impl Origin {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundingClaim {
     /// It has not yet applied the entry from which a new cluster takes its identity. A member with an empty log has no
-    /// origin yet.
+    /// origin yet, unless it has seen a restored member.
     Pending(Option<Origin>),
     /// It is past that entry, and has no identity.
     Missing,
@@ -89,17 +89,15 @@ impl FoundingId {
 
     /// The stored identity. A member whose file is unreadable has none, and learns it from the others again.
     pub fn load(side_dir: &Path, disk: &dyn Disk, owner: Metadata) -> Option<FoundingId> {
-        let path = path(side_dir);
-        let read = disk.open(&path, OpenMode::Read).and_then(|file| {
-            let bytes = file.read_vec_at(file.len()?.min(FILE_BYTES_MAX) as usize, 0)?;
-            FoundingId::of_file(&String::from_utf8_lossy(&bytes), owner)
+        let read = read(side_dir, disk).and_then(|text| {
+            FoundingId::of_file(&text, owner)
                 .ok_or_else(|| io::Error::other("it is damaged, or belongs to another member"))
         });
         if let Err(error) = &read
             && error.kind() != io::ErrorKind::NotFound
         {
             log!(Warn, "ignored the file with the identity of the cluster's founding",
-                "path" => path.display().to_string(), "error" => error.to_string());
+                "path" => path(side_dir).display().to_string(), "error" => error.to_string());
         }
         read.ok()
     }
@@ -113,6 +111,13 @@ impl FoundingId {
 /// The path of the file.
 pub(crate) fn path(side_dir: &Path) -> PathBuf {
     side_dir.join(FILE_NAME)
+}
+
+/// The content of the file.
+pub(crate) fn read(side_dir: &Path, disk: &dyn Disk) -> io::Result<String> {
+    let file = disk.open(&path(side_dir), OpenMode::Read)?;
+    let bytes = file.read_vec_at(file.len()?.min(FILE_BYTES_MAX) as usize, 0)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 impl FoundingClaim {

@@ -30,6 +30,7 @@ func TestEmptyMembers(t *testing.T) {
 		"one that is not restored": notRestored,
 		"not restored, and first":  notRestoredAndFirst,
 		"only one is restored":     onlyOneRestored,
+		"restored in between":      restoredInBetween,
 		"restored a second time":   restoredTwice,
 	} {
 		runs.Go(func() { t.Run(name, test) })
@@ -126,6 +127,26 @@ func onlyOneRestored(t *testing.T) {
 	w.start(2)
 	w.start(3)
 	w.servesRestoredKey(w.members...)
+}
+
+// restoredInBetween starts m3 after an empty and a restored member. Even after a restart, and while
+// the restored one is away, it must not vote for the empty one.
+func restoredInBetween(t *testing.T) {
+	w := partlyRestored(t, 1)
+	w.startAlone(2)
+	w.startAlone(1)
+	w.kill(2)
+	first := w.start(3)
+	w.until("an empty log", func(context.Context) bool { return first.said("starting local member") })
+	w.kill(3, 1)
+	w.start(3)
+	w.start(2)
+	w.until("doctor says why m2 does not serve", func(context.Context) bool {
+		said, _, _ := try(w, "doctor", "--endpoints", w.address(2, 2379))
+		return strings.Contains(strings.Join(strings.Fields(said), " "), "and this one was not")
+	})
+	w.start(1)
+	w.servesRestoredKey(1, 3)
 }
 
 // restoredTwice undoes a deletion in a cluster that was itself restored, and forgets m3. The log of m3 must not

@@ -2,6 +2,7 @@ package service
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -63,6 +64,75 @@ func TestSecondFounding(t *testing.T) {
 			wantKeys(t, c.Members[2], "new/", 0)
 		})
 	}
+}
+
+// The forced start removes the two that have come back empty, so they must stop.
+func TestForcedStartEndsSecondFounding(t *testing.T) {
+	c := three(t)
+	put(t, c.Members[0].Client(t), "old/a", 1)
+	check(t, c.Members[0].Stop())
+	killAll(c)
+	check(t, os.RemoveAll(c.Members[1].DataDir))
+	check(t, os.RemoveAll(c.Members[2].DataDir))
+	awaitServing(t, c.Respawn(1), c.Respawn(2))
+	awaitServing(t, c.Respawn(0, "--force-new-cluster"))
+	awaitExit(t, c.Members[1], "permanently removed")
+	awaitExit(t, c.Members[2], "permanently removed")
+	wantKeys(t, c.Members[0], "old/", 1)
+}
+
+// A restore that knows only etcd's directories leaves the checksums of the earlier log.
+func TestRestoreBesideOldChecksums(t *testing.T) {
+	t.Parallel()
+	bin := mainstay(t)
+	c := harness.StartCluster(t, nil, bin)
+	s := c.Members[0]
+	run := func(args ...string) {
+		if said, err := exec.CommandContext(t.Context(), bin.Path, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v\n%s", args, err, said)
+		}
+	}
+	put(t, s.Client(t), "kept/a", 1)
+	file := filepath.Join(t.TempDir(), "snapshot")
+	run("etcdctl", "--endpoints", s.Addr, "snapshot", "save", file)
+	members, err := s.Client(t).Cluster.MemberList(t.Context(), &pb.MemberListRequest{})
+	check(t, err)
+	url := members.Members[0].PeerURLs[0]
+	restore := func() {
+		put(t, c.Members[0].Client(t), "lost/a", 1)
+		check(t, c.Members[0].Stop())
+		dir := filepath.Join(t.TempDir(), "restored")
+		run("etcdutl", "snapshot", "restore", file, "--data-dir", dir, "--name=m0", "--initial-cluster=m0="+url,
+			"--initial-advertise-peer-urls", url, "--initial-cluster-token=interop")
+		for _, part := range []string{"member/snap", "member/wal"} {
+			check(t, os.RemoveAll(filepath.Join(s.DataDir, part)))
+			check(t, os.Rename(filepath.Join(dir, part), filepath.Join(s.DataDir, part)))
+		}
+	}
+	// The earlier log is first that of a first start, and then itself a restored one.
+	for _, etcdFirst := range []bool{false, false, true} {
+		restore()
+		if etcdFirst {
+			c.Revive(0, harness.MustEtcd(t, "3.7"))
+			check(t, c.Members[0].Stop())
+			c.Members[0].Bin = bin
+		}
+		awaitServing(t, c.Respawn(0))
+		awaitLog(t, c.Members[0], "checksums of the earlier log")
+		wantKeys(t, c.Members[0], "kept/", 1)
+		wantKeys(t, c.Members[0], "lost/", 0)
+	}
+
+	// A restored log that has lost its end is still damaged, also beside a database without checksums.
+	segments, err := filepath.Glob(filepath.Join(s.DataDir, "member/wal/*.wal"))
+	check(t, err)
+	older, err := os.ReadFile(segments[0])
+	check(t, err)
+	put(t, c.Members[0].Client(t), "kept/b", 1)
+	check(t, c.Members[0].Stop())
+	check(t, os.WriteFile(segments[0], older, 0o600))
+	check(t, os.Remove(filepath.Join(s.DataDir, "member/mainstay/db.sums")))
+	awaitExit(t, c.Respawn(0), "according to the checksums in the side file")
 }
 
 func TestFoundingAfterEtcd(t *testing.T) {

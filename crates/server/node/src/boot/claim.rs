@@ -10,7 +10,7 @@ use wal::Metadata;
 use crate::{
     boot_error::BootError,
     config::Config,
-    founding_id::{self, FoundingClaim, FoundingId},
+    founding_id::{self, FoundingClaim, FoundingId, Origin},
 };
 
 /// `committed` are the committed entries of the log.
@@ -30,10 +30,36 @@ pub(super) fn at_start(
         return Ok(FoundingId::load(&config.side_dir(), disk, owner)
             .map_or(FoundingClaim::Missing, FoundingClaim::Known));
     }
-    // The file remains if only etcd's directories were emptied or restored.
-    let path = founding_id::path(&config.side_dir());
-    match disk.remove_file(&path).and_then(|()| disk.sync_dir(&config.side_dir())) {
-        Err(source) if source.kind() != ErrorKind::NotFound => Err(BootError::Directory { path, source }),
-        _ => Ok(FoundingClaim::before_first_publication(state, state.applied() > 0 || !committed.is_empty())),
+    let has_log = state.applied() > 0 || !committed.is_empty();
+    if !has_log && let Some(origin) = awaited(config, disk) {
+        return Ok(FoundingClaim::Pending(Some(origin)));
     }
+    // The file remains if only etcd's directories were emptied or restored.
+    set_awaited(config, disk, None)?;
+    Ok(FoundingClaim::before_first_publication(state, has_log))
+}
+
+/// The origin of the restored member whose database a member with an empty log waits for. With that origin, the member
+/// gives no vote to members that began empty.
+pub(super) fn awaited(config: &Config, disk: &dyn Disk) -> Option<Origin> {
+    match FoundingClaim::parse(founding_id::read(&config.side_dir(), disk).ok()?.trim_end())? {
+        FoundingClaim::Pending(origin) => origin,
+        FoundingClaim::Missing | FoundingClaim::Known(_) => None,
+    }
+}
+
+/// Must be called before a log is created, so that a restart cannot forget the origin.
+///
+/// # Errors
+/// `Directory`.
+pub(super) fn set_awaited(config: &Config, disk: &dyn Disk, origin: Option<Origin>) -> Result<(), BootError> {
+    let path = founding_id::path(&config.side_dir());
+    let done = match origin {
+        Some(_) => vfs::replace_file(disk, &path, format!("{}\n", FoundingClaim::Pending(origin)).as_bytes()),
+        None => match disk.remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| disk.sync_dir(&config.side_dir())),
+        },
+    };
+    done.map_err(|source| BootError::Directory { path, source })
 }

@@ -30,6 +30,8 @@ pub(super) struct Founding {
     pub(super) entries: Vec<Entry>,
     /// The members of the running cluster that this member joins.
     pub(super) joined: Vec<PeerAddress>,
+    /// The origin of that cluster, if it is known to have been restored.
+    pub(super) restored: Option<Origin>,
 }
 
 fn refuse<T>(what: impl ToString) -> Result<T, BootError> {
@@ -82,11 +84,21 @@ impl Founding {
                     running.origin.map_or(works, |origin| origin != Origin::Empty)
                 };
                 if let Some(running) = running.filter(may_be_restored) {
-                    return Ok(Founding { metadata, entries: Vec::new(), joined: running.members.clone() });
+                    return Ok(Founding {
+                        restored: running.origin,
+                        ..Founding::without_entries(metadata, &running.members)
+                    });
                 }
-                Ok(Founding { metadata, entries: bootstrap_entries(&members), joined: Vec::new() })
+                Ok(Founding {
+                    entries: bootstrap_entries(&members),
+                    ..Founding::without_entries(metadata, &[])
+                })
             }
         }
+    }
+
+    fn without_entries(metadata: Metadata, joined: &[PeerAddress]) -> Founding {
+        Founding { metadata, entries: Vec::new(), joined: joined.to_vec(), restored: None }
     }
 
     fn joining(
@@ -113,11 +125,11 @@ impl Founding {
         })?;
         let metadata = Metadata { node_id: local(config, &assigned).id, cluster_id: running.id };
         check_new(config, running, metadata)?;
-        Ok(Founding { metadata, entries: Vec::new(), joined: running.members.clone() })
+        Ok(Founding::without_entries(metadata, &running.members))
     }
 
-    /// Continues with an existing empty log, and keeps its ids. `given` means that the other members assigned these
-    /// ids when they replaced this member.
+    /// Continues with an existing empty log, and keeps its ids. `given` means that other members have the data:
+    /// they have replaced this member, or were restored.
     ///
     /// # Errors
     /// `Mismatch` when the settings describe another member; otherwise like [`Founding::of`].
@@ -130,7 +142,7 @@ impl Founding {
         let joined = given || config.join_existing && config.running_cluster.is_none();
         if joined && has_peers == HasPeers::Yes {
             // The other members know this member, and will connect to it.
-            return Ok(Founding { metadata, entries: Vec::new(), joined: Vec::new() });
+            return Ok(Founding::without_entries(metadata, &[]));
         }
         let founding = Founding::of(config, has_peers)?;
         let expected = founding.metadata;
