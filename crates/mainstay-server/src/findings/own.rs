@@ -36,6 +36,7 @@ pub(crate) struct Own {
     ignored: Vec<config::Ignored>,
     usages: PeerUsages,
     next_start: NextStart,
+    sending_log_bytes: u64,
     /// Whether this member compacts when it leads.
     pub(super) compacts: bool,
 }
@@ -56,6 +57,7 @@ impl Own {
             ignored: ignored.to_vec(),
             usages,
             next_start,
+            sending_log_bytes: config.memory.sending_log,
             compacts: !matches!(config.auto_compaction, node::AutoCompaction::Off),
         }
     }
@@ -71,12 +73,13 @@ impl Own {
             found.extend(self.usages.examine(urls, summary.leader().is_some()));
         }
         if summary.auth_enabled() {
-            found.extend(self.exposure.admits().finding(String::new()));
+            found.extend(self.exposure.admits().finding(String::new(), members.len() == 1));
         }
         // A defragmentation, and a snapshot from the leader, need a second copy of the database.
         let database_bytes = fs::metadata(self.snap_dir.join("db")).map_or(0, |file| file.len());
         let of_database = of_free_space(&self.snap_dir, database_bytes + LOG_BYTES);
         found.extend(of_database.or_else(|| of_free_space(&self.wal_dir, LOG_BYTES)));
+        found.extend(summary.outrun().into_iter().map(|member| of_outrun(member, self.sending_log_bytes)));
         found.extend(self.ignored.iter().map(of_ignored));
         let peers = members.iter().map(|member| MemberId(member.id)).filter(|id| *id != summary.member_id);
         found.extend(peers.filter_map(peer::clock_drift).min().and_then(of_drift));
@@ -96,6 +99,21 @@ fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
         next: format!("free space on the disk of {}, or grow it; no restart is needed", shell_path(dir)),
         cure: vec![Step::of(Action::FixDisk)],
     })
+}
+
+fn of_outrun(member: MemberId, kept_bytes: u64) -> Finding {
+    Finding {
+        kind: Kind::CatchUpLimited,
+        weight: Weight::Fail,
+        what: format!(
+            "member {member} needs another database, because clients wrote more than {} MiB while it received the last one",
+            kept_bytes >> 20
+        ),
+        at: Vec::new(),
+        why: "the leader keeps those writes in a quarter of its memory limit, and in at most 1 GiB. Until they fit, the member serves no clients and does not count for the quorum".into(),
+        next: "write less until the member has caught up, give it a faster link or disk, or raise the leader's memory limit".into(),
+        cure: Vec::new(),
+    }
 }
 
 /// `drift` is the smallest difference from a peer.

@@ -5,6 +5,7 @@ mod waiting;
 
 use std::{
     convert::Infallible,
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -16,7 +17,7 @@ use config::certs_dir::MEMBERS;
 use doctor::PeerPort;
 use http::{HeaderValue, Method, Response, StatusCode, header::CONTENT_TYPE};
 use routes::{Mount, Route};
-use serve::{Answer, Listen, Routes, Traffic};
+use serve::{Address, Answer, Listen, Routes, Traffic};
 use telemetry::log;
 use tls::{
     der,
@@ -106,14 +107,14 @@ fn is_marked(names: &der::Names) -> bool {
 }
 
 fn admitted(listen: &Listen) -> PeerPort {
-    let mut listeners =
-        listen.listeners.iter().filter(|listener| listener.traffic == Traffic::Peer).peekable();
-    if listeners.peek().is_none() {
+    let listeners = || listen.listeners.iter().filter(|listener| listener.traffic == Traffic::Peer);
+    if listeners().next().is_none() {
         return PeerPort::Members;
     }
-    let tls = listen.peer_tls.as_ref().filter(|_| listeners.all(|listener| listener.secure));
+    let tls = listen.peer_tls.as_ref().filter(|_| listeners().all(|listener| listener.secure));
     let Some((tls, of_members)) = tls.and_then(|tls| Some((tls, tls.trusted_ca.as_ref()?))) else {
-        return PeerPort::Anyone;
+        let is_local = listeners().all(|listener| is_local(&listener.address));
+        return if is_local { PeerPort::ThisMachine } else { PeerPort::Anyone };
     };
     if listen.members.is_some() || !tls.allowed_common_names.is_empty() || !tls.allowed_hostnames.is_empty() {
         return PeerPort::Members;
@@ -121,6 +122,16 @@ fn admitted(listen: &Listen) -> PeerPort {
     match listen.client_tls.as_ref().and_then(|tls| tls.trusted_ca.as_ref()) {
         Some(of_clients) if !are_separate(of_members, of_clients) => PeerPort::ClientCertificates,
         Some(_) | None => PeerPort::Members,
+    }
+}
+
+fn is_local(address: &Address) -> bool {
+    match address {
+        Address::Tcp(text) => {
+            text.starts_with("localhost:")
+                || text.parse().is_ok_and(|socket: SocketAddr| socket.ip().is_loopback())
+        }
+        Address::Unix(_) => true,
     }
 }
 
@@ -192,7 +203,7 @@ mod tests {
             PeerPort::Members
         );
 
-        assert_eq!(admitted(&listen(&secure, &Some(Tls::default()), &root)), PeerPort::Anyone);
-        assert_eq!(admitted(&listen(&[secure[0], "http://127.0.0.1:2"], &named, &other)), PeerPort::Anyone);
+        assert_eq!(admitted(&listen(&secure, &Some(Tls::default()), &root)), PeerPort::ThisMachine);
+        assert_eq!(admitted(&listen(&[secure[0], "http://0.0.0.0:2"], &named, &other)), PeerPort::Anyone);
     }
 }

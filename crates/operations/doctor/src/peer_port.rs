@@ -12,6 +12,8 @@ pub enum PeerPort {
     Members,
     /// Certificates of an authority that also signs those of clients.
     ClientCertificates,
+    /// Callers without a certificate, but only at a loopback address.
+    ThisMachine,
     /// Callers without a certificate.
     Anyone,
 }
@@ -29,7 +31,7 @@ impl PeerPort {
                 "the peer port accepts certificates from the authority of clients",
                 "set `--certs-dir`, or list the members in `--peer-cert-allowed-cn`, or give members an authority of their own in `--peer-trusted-ca-file`",
             )),
-            PeerPort::Anyone => Some((
+            PeerPort::ThisMachine | PeerPort::Anyone => Some((
                 "the peer port accepts callers without a certificate",
                 "use https:// peer URLs with `--certs-dir`, or with `--peer-cert-file`, `--peer-key-file` and a `--peer-trusted-ca-file` that signs only members. Give all members these files first; then, one member at a time, run `mainstay member update MEMBER URL`, and restart it there",
             )),
@@ -37,11 +39,19 @@ impl PeerPort {
     }
 
     /// The finding for a member of a cluster with authentication.
-    pub fn finding(self, member: String) -> Option<Finding> {
+    pub fn finding(self, member: String, is_only_member: bool) -> Option<Finding> {
         let (what, next) = self.problem()?;
+        let (weight, next) = if is_only_member && self == PeerPort::ThisMachine {
+            (
+                Weight::Note,
+                "only programs on its machine, or in its pod, reach the port. If you do not trust them, use https:// peer URLs with `--certs-dir`",
+            )
+        } else {
+            (Weight::Fail, next)
+        };
         Some(Finding {
             kind: Kind::PeerPortOpen,
-            weight: Weight::Fail,
+            weight,
             what: format!("authentication is enabled, but {what}"),
             // It takes rounds over all members, and certificates that only a person can provide.
             cure: Vec::new(),
@@ -49,5 +59,17 @@ impl PeerPort {
             why: PeerPort::RISK.into(),
             next: next.into(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lone_member_on_loopback_does_not_fail() {
+        let cases = [(PeerPort::ThisMachine, true), (PeerPort::ThisMachine, false), (PeerPort::Anyone, true)];
+        let weights = cases.map(|(port, is_only)| port.finding(String::new(), is_only).unwrap().weight);
+        assert_eq!(weights, [Weight::Note, Weight::Fail, Weight::Fail]);
     }
 }

@@ -59,6 +59,7 @@ struct Texts {
     alarms: Vec<AlarmMember>,
     learners: Vec<MemberId>,
     slow_watchers: Vec<SlowWatcher>,
+    outrun: Vec<MemberId>,
     quotas: Arc<quota::Report>,
 }
 
@@ -181,6 +182,15 @@ impl Summary {
     /// Up to 20 watchers that are catching up, starting with the one furthest behind.
     pub fn slow_watchers(&self) -> Vec<SlowWatcher> {
         self.texts().slow_watchers.clone()
+    }
+
+    /// The members to which this leader sends one database after another, because it cannot keep the entries in between.
+    pub fn outrun(&self) -> Vec<MemberId> {
+        self.texts().outrun.clone()
+    }
+
+    pub(crate) fn set_outrun(&self, members: Vec<MemberId>) {
+        self.texts().outrun = members;
     }
 
     /// All limits with their use, some seconds ago.

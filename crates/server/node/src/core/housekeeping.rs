@@ -87,6 +87,7 @@ impl Core {
         self.journal.sync_side(local.now, local.config.backend_batch_age.min(crate::Config::BATCH_AGE));
         meters::show_sums(&self.persist, &self.watches.hub);
         self.local.summary.set_slow_watchers(self.watches.slowest());
+        self.local.summary.set_outrun(self.persist.sent.repeated(local.now));
         self.limits.quotas.tidy(&|id| self.proposals.is_awaited(id));
         self.limits.keep_house(&self.state, &|user| self.watches.count_of(user), local);
         let waits = mutant::is_on(Mutant::ExpiryAwaitsAll)

@@ -81,6 +81,7 @@ pub(super) fn trim(
         return Ok(());
     };
     log.compact(last).map_err(|error| format!("raft's log cannot be compacted up to {last}: {error}"))?;
+    sent.dropped(last);
     log!(Debug, "compacted Raft logs", "compact-index" => last);
     Ok(())
 }

@@ -23,13 +23,29 @@ struct Transfer {
     index: u64,
     /// Set when the database has arrived.
     until: Option<Moment>,
+    /// Whether entries after the database were dropped for lack of memory.
+    is_outrun: bool,
+    /// Whether that was so for the member's previous database, which it has received.
+    is_repeated: bool,
 }
 
 impl SentDatabases {
     /// Raft wants to send a member a database with at least everything up to `index`.
     pub(super) fn begin(&mut self, to: MemberId, index: u64) {
-        self.transfers.retain(|transfer| transfer.to != to);
-        self.transfers.push(Transfer { to, index, until: None });
+        let previous = self.transfers.extract_if(.., |transfer| transfer.to == to).next();
+        let is_repeated = previous.is_some_and(|previous| previous.is_outrun && previous.until.is_some());
+        self.transfers.push(Transfer { to, index, until: None, is_outrun: false, is_repeated });
+    }
+
+    /// The log has dropped its entries up to `last`.
+    pub(super) fn dropped(&mut self, last: u64) {
+        self.transfers.iter_mut().for_each(|transfer| transfer.is_outrun |= last > transfer.index);
+    }
+
+    /// The members that get a second database, because the entries after the first did not fit into memory.
+    pub(super) fn repeated(&self, now: Moment) -> Vec<MemberId> {
+        let current = self.transfers.iter().filter(|transfer| transfer.until.is_none_or(|until| until > now));
+        current.filter(|transfer| transfer.is_repeated).map(|transfer| transfer.to).collect()
     }
 
     /// The transfer of a database has ended.
@@ -82,5 +98,21 @@ mod tests {
         assert_eq!(sent.needed_after(after(1061)), Some(80));
         sent.forget(|id| id == a);
         assert_eq!(sent.needed_after(after(1061)), None);
+    }
+
+    #[test]
+    fn a_second_database_is_reported_only_if_dropped_entries_caused_it() {
+        let (member, now) = (MemberId(1), Moment(0));
+        for (dropped, delivered, is_reported) in [(51, true, true), (50, true, false), (51, false, false)] {
+            let mut sent = SentDatabases::default();
+            sent.begin(member, 50);
+            sent.dropped(dropped);
+            sent.end(member, delivered, now);
+            assert_eq!(sent.repeated(now), []);
+            sent.begin(member, 90);
+            sent.end(member, true, now);
+            assert_eq!(sent.repeated(now) == [member], is_reported);
+            assert_eq!(sent.repeated(now + CATCH_UP), []);
+        }
     }
 }

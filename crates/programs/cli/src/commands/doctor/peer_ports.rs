@@ -35,7 +35,7 @@ pub(super) async fn look(client: &Client, seen: &[Seen], found: &mut Vec<Finding
     ports.sort();
     for (member, port) in ports {
         match port {
-            Some(port) => found.extend(port.finding(member)),
+            Some(port) => found.extend(port.finding(member, members.len() == 1)),
             None => found.push(Finding { kind: Kind::Unchecked,
                 weight: Weight::Note,
                 what: "it is not known whether the peer port admits only members".into(),
