@@ -2,7 +2,9 @@ package service
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -120,5 +122,42 @@ func TestStalledSnapshotsGiveWay(t *testing.T) {
 	}
 	if !strings.Contains(err.Error(), "writes needed the space") {
 		t.Fatal(err)
+	}
+}
+
+// Under the alarm no write needs the space, so a compaction leaves a snapshot alone. A defragmentation does not.
+func TestSnapshotOfFullDatabase(t *testing.T) {
+	t.Parallel()
+	for _, defragments := range []bool{false, true} {
+		s := withQuota(t, mainstay(t), 16)
+		c := s.Client(t)
+		var revision int64
+		for {
+			r, err := c.KV.Put(t.Context(), &pb.PutRequest{Key: []byte("busy"), Value: make([]byte, 500_000)})
+			if err != nil {
+				break
+			}
+			revision = r.Header.Revision
+		}
+		awaitPage(t, s, "/health", "NOSPACE")
+		stream, err := slowClient(t, s, func(int) {}).Maintenance.Snapshot(t.Context(), &pb.SnapshotRequest{})
+		check(t, err)
+		_, err = stream.Recv()
+		check(t, err)
+		_, err = c.KV.Compact(t.Context(), &pb.CompactionRequest{Revision: revision - 1, Physical: true})
+		check(t, err)
+		if defragments {
+			_, err = c.Maintenance.Defragment(t.Context(), &pb.DefragmentRequest{})
+		} else {
+			// The next commit finds out what the snapshot holds.
+			_, err = c.KV.Compact(t.Context(), &pb.CompactionRequest{Revision: revision, Physical: true})
+		}
+		check(t, err)
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if errors.Is(err, io.EOF) == defragments {
+			t.Fatalf("with a defragmentation: %v; the snapshot ends with %v", defragments, err)
+		}
 	}
 }

@@ -37,6 +37,10 @@ impl Defragmentation {
         begins
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// The backend thread has finished a step. `done` tells whether it was the last.
     pub(super) fn stepped(&mut self, done: bool, persist: &Persist, outbox: &mut Outbox, local: &Local) {
         if !done {

@@ -4,6 +4,7 @@
 //! them, and harms nobody while the file may grow. So readers are ended by their cost, and only when space is short.
 
 use mvcc::Lender;
+use proto::etcdserverpb::AlarmType;
 use state::{RangeRows, State};
 use telemetry::log;
 use types::mutant::{self, Mutant};
@@ -32,12 +33,16 @@ pub(super) enum Shortage {
 }
 
 impl Shortage {
-    pub(super) fn now(persist: &Persist, state: &State, local: &Local) -> Shortage {
+    pub(super) fn now(persist: &Persist, state: &State, local: &Local, is_defragmenting: bool) -> Shortage {
         let put = state.counts().put_bytes;
         if is_disk_short(persist, put) {
             return Shortage::Imminent;
         }
         let Some(quota) = local.config.quota_bytes else { return Shortage::None };
+        // Under the alarm no write is accepted, so readers are only in the way of a defragmentation.
+        if !is_defragmenting && state.alarms(AlarmType::Nospace).next().is_some() {
+            return Shortage::None;
+        }
         let size = persist.size();
         let margin = (quota / 16).max(AHEAD_BYTES.min(quota / 3));
         // Free pages may be too scattered for the next rows, so only half of them count.
@@ -83,13 +88,16 @@ impl Loans {
         self.0.iter_mut().for_each(|(_, commit)| *commit = 0);
     }
 
-    /// Recalls the most costly snapshot and all older ones, which share its pages, if their space is needed.
-    pub(super) fn recall_if_needed(&mut self, persist: &Persist, state: &State, local: &Local) {
-        if self.0.is_empty()
-            || mutant::is_on(Mutant::ReaderHoldsPages)
-            || Shortage::now(persist, state, local) < Shortage::Imminent
-        {
-            return;
+    /// Whether no client holds a snapshot.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Recalls the most costly snapshot and all older ones, which share its pages, if they hold much. Returns whether it
+    /// has ended a read.
+    pub(super) fn recall_costly(&mut self, persist: &Persist, state: &State) -> bool {
+        if mutant::is_on(Mutant::ReaderHoldsPages) {
+            return false;
         }
         let size = persist.size();
         let oldest = u64::from(!is_disk_short(persist, state.counts().put_bytes));
@@ -103,5 +111,6 @@ impl Loans {
             log!(Warn, "ended slow reads, because writes need the space that they hold",
                 "held-bytes" => size.held, "current-db-size-bytes" => size.total);
         }
+        is_any
     }
 }

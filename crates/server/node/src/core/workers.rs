@@ -7,15 +7,20 @@ use crate::api::{
 };
 
 impl Core {
-    /// Ends the slow reads that would otherwise keep others from writing.
-    pub(super) fn make_readers_yield(&mut self) {
+    /// Ends the slow reads that would otherwise keep others from writing. Returns whether pages have become free.
+    pub(super) fn make_readers_yield(&mut self) -> bool {
         let ranges = &mut self.large_reads.ranges;
-        ranges.loans.recall_if_needed(&self.persist, &self.state, &self.local);
-        if self.compaction.is_held()
-            && Shortage::now(&self.persist, &self.state, &self.local) >= Shortage::Near
-        {
+        if ranges.loans.is_empty() && !self.compaction.is_held() {
+            return false;
+        }
+        let is_defragmenting = self.compaction.defragmentation.is_running();
+        let shortage = Shortage::now(&self.persist, &self.state, &self.local, is_defragmenting);
+        let has_freed =
+            shortage == Shortage::Imminent && ranges.loans.recall_costly(&self.persist, &self.state);
+        if self.compaction.is_held() && shortage >= Shortage::Near {
             ranges.forget_blocking(self.local.now, std::time::Duration::ZERO);
         }
+        has_freed
     }
 
     pub(super) fn step_large_reads(&mut self) {
@@ -100,6 +105,8 @@ impl Core {
             BackendDone::Defragmented { done, snapshot, size } => {
                 self.state.refreshed(snapshot.clone());
                 self.persist.refreshed(snapshot, size);
+                // Only a step shows what readers hold after the last commit of a compaction.
+                let done = !self.make_readers_yield() && done;
                 let defragmentation = &mut self.compaction.defragmentation;
                 defragmentation.stepped(done, &self.persist, &mut self.outbox, &self.local);
             }

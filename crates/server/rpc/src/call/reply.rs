@@ -209,7 +209,9 @@ impl Call {
         if last && self.takes_answer(part.len()) {
             return self.exchange.answer(part.len(), |out| out.extend_from_slice(&part));
         }
-        let mut timeout = StallTimeout::new(self.thread.common.limits.reader_timeout);
+        // A snapshot is often piped into an upload, which pauses, and it cannot be resumed.
+        let times = if self.method == crate::method::Method::Snapshot { 10 } else { 1 };
+        let mut timeout = StallTimeout::new(self.thread.common.limits.reader_timeout * times);
         match timeout.wait(pin!(self.exchange.send_part(part, last))).await {
             Some(sent) => sent,
             None => Err(Reason::Timeout.into()),

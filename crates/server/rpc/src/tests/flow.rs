@@ -130,6 +130,7 @@ async fn a_client_that_stops_reading_a_large_range_loses_the_call() {
     let calls = [(RANGE, list.clone()), ("/etcdserverpb.KV/RangeStream", list), (SNAPSHOT, framed(&[]))];
     for (path, request) in calls {
         let (mut send, response) = client.open(path, &[]).await;
+        let begun = std::time::Instant::now();
         send.send_data(request, true).unwrap();
         let mut body = soon(response).await.unwrap().into_body();
         // The window stays closed. The server cannot distinguish this from a client that does not read.
@@ -141,6 +142,7 @@ async fn a_client_that_stops_reading_a_large_range_loses_the_call() {
             }
         };
         assert_eq!(error.reason(), Some(h2::Reason::INTERNAL_ERROR), "{path}");
+        assert!(path != SNAPSHOT || begun.elapsed() >= Duration::from_secs(2));
     }
     // A slow client is served as long as it continues to read.
     let (mut send, response) = client.open(RANGE, &[]).await;
