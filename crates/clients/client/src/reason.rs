@@ -25,10 +25,11 @@ pub enum Reason {
     AuthenticationFailed,
     InvalidToken,
     TooFewStarted,
+    NotSupportedForLearner,
 }
 
 /// The messages of etcd.
-const MESSAGES: [(Reason, &str); 18] = [
+const MESSAGES: [(Reason, &str); 19] = [
     (Reason::AuthenticationFailed, "etcdserver: authentication failed, invalid user ID or password"),
     (Reason::InvalidToken, "etcdserver: invalid auth token"),
     (Reason::TooFewStarted, "etcdserver: re-configuration failed due to not enough started members"),
@@ -39,6 +40,7 @@ const MESSAGES: [(Reason, &str); 18] = [
     (Reason::LeaseNotFound, "etcdserver: requested lease not found"),
     (Reason::NoLeader, "etcdserver: no leader"),
     (Reason::NoSpace, "etcdserver: mvcc: database space exceeded"),
+    (Reason::NotSupportedForLearner, "etcdserver: rpc not supported for learner"),
     (Reason::NoUser, "etcdserver: user name is empty"),
     (Reason::PermissionDenied, "etcdserver: permission denied"),
     (Reason::RootWithoutRole, "etcdserver: root user does not have root role"),

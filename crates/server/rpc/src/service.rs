@@ -115,7 +115,8 @@ async fn unary<Q: Message + Name + Default, P: Message, E: Into<Reason>>(
     let result: Result<(), Failure> = async {
         let unproposed = Unproposed::new();
         let request = call.unary_request().await.map_err(|end| unproposed.refuse(end))?;
-        call.admit(call.method == Method::Status).map_err(|reason| unproposed.refuse(reason))?;
+        call.admit(matches!(call.method, Method::Status | Method::Defragment))
+            .map_err(|reason| unproposed.refuse(reason))?;
         let request = checked(request, check).map_err(|reason| unproposed.refuse(reason))?;
         let caller = call.take_caller();
         let proposed = unproposed.propose();

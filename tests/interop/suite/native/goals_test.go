@@ -93,20 +93,28 @@ func TestCompactWithMemberDown(t *testing.T) {
 	tool{ours.Path, cluster.Members[0].Addr}.ends(t, 0, "", "put a c")
 }
 
-// TestCompactWithLearner must not stop at a learner, which refuses a defragmentation.
+// TestCompactWithLearner must free a learner of ours, and must not stop at one of etcd, which refuses that.
 func TestCompactWithLearner(t *testing.T) {
 	t.Parallel()
 	ours := harness.MustTarget(t)
-	cluster := harness.StartCluster(t, nil, ours)
-	c := tool{ours.Path, cluster.Members[0].Addr}
-	cluster.Join(harness.Context(t, time.Minute), ours, true)
-	for limit := time.Now().Add(time.Minute); !strings.Contains(c.ends(t, 0, "", "member list"), "learner"); {
-		if time.Now().After(limit) {
-			t.Fatal("the learner does not start")
+	for _, bin := range []harness.Binary{ours, harness.MustEtcd(t, "3.7")} {
+		cluster := harness.StartCluster(t, []string{smallQuota}, ours)
+		c := tool{ours.Path, cluster.Members[0].Addr}
+		cluster.Join(harness.Context(t, time.Minute), bin, true)
+		for limit := time.Now().Add(time.Minute); !strings.Contains(c.ends(t, 0, "", "member list"), "learner"); {
+			if time.Now().After(limit) {
+				t.Fatal("the learner does not start")
+			}
+		}
+		if bin.IsMainstay() {
+			c.fill(t, func(int) string { return "busy" })
+			c.ends(t, 0, "", "compact --yes", "cleared the alarm")
+			c.ends(t, 0, "", "put a b")
+		} else {
+			c.ends(t, 0, "", "put a b")
+			c.ends(t, 0, "", "compact --yes", "this learner cannot be defragmented")
 		}
 	}
-	c.ends(t, 0, "", "put a b")
-	c.ends(t, 0, "", "compact --yes", "a learner cannot be defragmented")
 }
 
 // TestQuestions checks that each question names the cluster, and that neither it nor a dry run changes anything.

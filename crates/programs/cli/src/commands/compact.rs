@@ -72,9 +72,9 @@ pub(crate) async fn run(context: Context) -> Done {
     let mut have_room = true;
     for one in &seen {
         match shrink(client.settings(), one).await {
-            Ok(Shrunk { before, after, quota }) => {
-                freed += before - after;
-                have_room &= check_room(one, after, quota, !alarms.is_empty(), &cure, &mut goal);
+            Ok(shrunk) => {
+                freed += shrunk.before - shrunk.after;
+                have_room &= check_room(one, shrunk, !alarms.is_empty(), &cure, &mut goal);
             }
             Err(failed) if one.status.is_err() => goal.left(
                 format!(
@@ -177,11 +177,10 @@ fn stored(backup: &Summary) -> i64 {
 }
 
 fn plan(revision: i64, seen: &[Seen], is_behind: bool) -> Plan {
-    let voters = states(seen).filter(|(one, _)| !one.learner).count();
     let mut summary = format!(
         "this removes the history before revision {revision}, then defragments {}, one after the other;\n\
          an etcd member answers no requests while it is being defragmented",
-        output::count(voters as i64, "member")
+        output::count(states(seen).count() as i64, "member")
     );
     for one in seen.iter().filter(|one| one.status.is_err()) {
         summary.push_str(&format!(";\n{} does not answer, and is left out", one.title()));
@@ -198,9 +197,10 @@ struct Shrunk {
     after: i64,
     /// `None` if the member does not say; negative without a limit.
     quota: Option<i64>,
+    was_refused: bool,
 }
 
-/// Defragments a member, unless it is a learner, which refuses that.
+/// Defragments a member, unless it refuses that as a learner, as etcd does.
 async fn shrink(settings: &Settings, one: &Seen) -> Done<Shrunk> {
     let first = one.status.as_ref().map_err(|absence| Failed::new(&absence.reason))?;
     let settings = settings.only(&one.endpoint);
@@ -209,21 +209,20 @@ async fn shrink(settings: &Settings, one: &Seen) -> Done<Shrunk> {
     // It waits for a long defragmentation, but not for a member that has gone.
     let member = Client::open(&Settings { request_timeout: None, ..settings }).await?;
     let before = member.status(pb::StatusRequest {}).await?.db_size;
-    if one.learner {
-        output::eprint_text(&format!(
-            "{}: {}; a learner cannot be defragmented\n",
-            one.title(),
-            size(before)
-        ));
-        return Ok(Shrunk { before, after: before, quota });
-    }
-    let after = defragment(&member).await?;
+    let after = match defragment(&member).await {
+        Err(error) if error.reason() == Some(Reason::NotSupportedForLearner) => {
+            let title = one.title();
+            output::eprint_text(&format!("{title}: {}; this learner cannot be defragmented\n", size(before)));
+            return Ok(Shrunk { before, after: before, quota, was_refused: true });
+        }
+        after => after?,
+    };
     output::eprint_text(&format!("{}: {} before, {} now\n", one.title(), size(before), size(after)));
-    Ok(Shrunk { before, after, quota })
+    Ok(Shrunk { before, after, quota, was_refused: false })
 }
 
 /// Defragments a member until its file is at most twice as large as its data. Returns its size.
-async fn defragment(member: &Client) -> Done<i64> {
+async fn defragment(member: &Client) -> Result<i64, client::Error> {
     let mut tries = 0;
     loop {
         member.defragment(pb::DefragmentRequest {}).await?;
@@ -245,8 +244,7 @@ async fn quota_of_metrics(settings: &Settings) -> Option<i64> {
 /// Whether the alarm may be cleared, as far as this member is concerned.
 fn check_room(
     one: &Seen,
-    bytes: i64,
-    quota: Option<i64>,
+    Shrunk { after: bytes, quota, was_refused, .. }: Shrunk,
     is_alarmed: bool,
     cure: &str,
     goal: &mut Goal,
@@ -267,7 +265,7 @@ fn check_room(
         size(bytes),
         size(quota)
     );
-    if one.learner {
+    if was_refused {
         goal.left(what, "promote or remove the learner, or stop it and run `mainstay etcdutl defrag --data-dir DIR`; then `mainstay compact` again");
     } else if is_alarmed || bytes >= quota - quota / 100 {
         goal.left(what, cure);
