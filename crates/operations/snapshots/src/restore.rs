@@ -88,6 +88,9 @@ impl Restore {
             keys::disk(key.map(|source| keys::generate(self.data_dir().as_ref(), source)).transpose()?);
         let checked = self.check_snapshot(&snapshot)?;
         let claims = checked.claims;
+        if checked.has_torn_meta {
+            log.warn("one of the database's two meta pages is invalid; restoring the state of the other, which may lack the last commit", &[]);
+        }
         build::build(self, &members, build::Database::Copied(checked), &disk, log)?;
         if claims > 0 {
             log.warn(
@@ -171,24 +174,27 @@ impl Restore {
             let text = "snapshot missing hash but --skip-hash-check=false";
             return Err(Failure::new(kind::explain(text, path)));
         }
-        let digest = if self.skip_hash_check { Digest::Ignored } else { Digest::Required };
+        let digest = if self.skip_hash_check { Digest::Skipped } else { Digest::Required };
         let mut rows = ledger::Builder::default();
         let mut sum = 0;
         let mut add = |piece: &[u8]| {
             sum = crc32c::crc32c_append(sum, piece);
             Ok(())
         };
-        let layout = if snapshot.is_clear() {
-            Some(walk::check(snapshot, digest, Some(&mut add), &mut |row| rows.add(row))?.layout)
+        let is_clear = snapshot.is_clear();
+        let intact = if is_clear {
+            walk::check(snapshot, digest, Some(&mut add), &mut |row| rows.add(row))?
         } else {
             // What is copied is an image of the pages in use, not the file.
-            walk::check(snapshot, digest, None, &mut |row| rows.add(row))?;
+            let intact = walk::check(snapshot, digest, None, &mut |row| rows.add(row))?;
             file.read_db(0, add).map_err(|error| Failure::new(golang::path_error("read", path, &error)))?;
-            None
+            intact
         };
+        let has_torn_meta = !bolt::check_metas(&intact.db.snapshot()).is_empty();
+        let layout = is_clear.then_some(intact.layout);
         let is_claim = |pair: &mvcc::KeyValue<'_>| Class::of(pair.key, true) == Class::Claim;
         let claims = if rows.has_leases() { rows.finish().leased().filter(is_claim).count() } else { 0 };
-        Ok(Checked { file: snapshot.clone(), sum, layout, claims })
+        Ok(Checked { file: snapshot.clone(), sum, layout, claims, has_torn_meta })
     }
 }
 
@@ -201,4 +207,5 @@ pub struct Checked {
     layout: Option<bolt::Layout>,
     /// The number of users' keys that have a lease.
     claims: usize,
+    has_torn_meta: bool,
 }

@@ -31,6 +31,14 @@ pub enum Digest {
     IfPresent,
     /// Nothing is hashed.
     Ignored,
+    /// The same, and one meta page may be invalid, because the file may be that of a member that has lost power.
+    Skipped,
+}
+
+impl Digest {
+    fn is_compared(self) -> bool {
+        matches!(self, Digest::Required | Digest::IfPresent)
+    }
 }
 
 /// The result of each check.
@@ -70,7 +78,7 @@ pub fn check(
         return Err(Failure::new(kind::explain("snapshot missing hash", &file.path)));
     }
     let opened = dbfile::open(file, For::ReadingCopy, None);
-    if opened.is_err() && digest != Digest::Ignored && stored.has_digest {
+    if opened.is_err() && digest.is_compared() && stored.has_digest {
         let mut hash = Context::new(&SHA256);
         let read = stored.read_db(0, |piece| {
             hash.update(piece);
@@ -96,7 +104,7 @@ pub fn findings(
 ) -> Result<Findings, Failure> {
     let unread = |error| Failure::new(path_error("read", &file.path, &error));
     let stored = SnapshotFile::open(file)?;
-    let mut hash = (digest != Digest::Ignored && stored.has_digest).then(|| Context::new(&SHA256));
+    let mut hash = (digest.is_compared() && stored.has_digest).then(|| Context::new(&SHA256));
     let needs_bytes = hash.is_some() || copy.is_some();
     let mut progress = Progress::new("checking", stored.db_len);
     let mut background = file.background();
@@ -122,7 +130,11 @@ pub fn findings(
         // A file may be longer than its state.
         stored.read_db(snapshot.size(), sink).map_err(unread)?;
     }
-    let pages = match (bolt::check_metas(snapshot), swept) {
+    let mut metas = bolt::check_metas(snapshot);
+    if digest == Digest::Skipped && metas.len() == 1 {
+        metas.clear();
+    }
+    let pages = match (metas, swept) {
         _ if snapshot.size() > stored.db_len => Err(broken("the file ends before its last page")),
         (metas, Ok(layout)) if metas.is_empty() => Ok(layout),
         (metas, swept) => Err(bad_pages(&[metas, swept.err().unwrap_or_default()].concat())),
@@ -131,7 +143,7 @@ pub fn findings(
     let odd_bytes = stored.db_len % u64::from(snapshot.page_size());
     let digest = match hash {
         Some(hash) => stored.compare(&file.path, hash).map(Some),
-        None if digest != Digest::Ignored && odd_bytes > 0 && pages.is_ok() => Err(broken(&format!(
+        None if digest.is_compared() && odd_bytes > 0 && pages.is_ok() => Err(broken(&format!(
             "the file was cut or extended: it has {odd_bytes} bytes after its last page, where a SHA-256 has {DIGEST_LEN}; \
              copy it again"
         ))),
@@ -174,6 +186,25 @@ mod tests {
             std::fs::write(&file.path, &whole[..db.len() + more]).unwrap();
             assert_eq!(check(&file, Digest::IfPresent, None, &mut |_| {}).is_ok(), is_intact, "{more}");
             check(&file, Digest::Ignored, None, &mut |_| {}).unwrap();
+        }
+    }
+
+    #[test]
+    fn only_a_skipped_digest_excuses_a_meta_page() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = LocalFile::clear(dir.path().join("db"));
+        let page = dbfile::open(&file, For::Writing, None).unwrap().snapshot().page_size() as usize;
+        let db = std::fs::read(&file.path).unwrap();
+        for torn in [&[0][..], &[1], &[0, 1]] {
+            let mut bytes = db.clone();
+            torn.iter().for_each(|meta| bytes[meta * page + 64] ^= 1);
+            std::fs::write(&file.path, bytes).unwrap();
+            let passes = |digest| check(&file, digest, None, &mut |_| {}).is_ok();
+            assert_eq!(
+                [Digest::Skipped, Digest::IfPresent].map(passes),
+                [torn.len() == 1, false],
+                "{torn:?}"
+            );
         }
     }
 
