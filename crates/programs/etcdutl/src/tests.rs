@@ -193,7 +193,8 @@ fn damage_is_refused_before_anything_is_written() {
         one[at + (block * 37) % 4096.min(good.len() - at)] ^= 1;
         refused(&one, false, &format!("a bit in block {block}"));
         refused(&good[..at], false, &format!("cut before block {block}"));
-        if at + 4096 <= good.len() && !unused.contains(block as u64) {
+        // One of the two meta pages is enough.
+        if block >= 2 && at + 4096 <= good.len() && !unused.contains(block as u64) {
             in_use += 1;
             let mut whole = good.clone();
             whole[at..at + 4096].fill(0xa5);
@@ -202,7 +203,7 @@ fn damage_is_refused_before_anything_is_written() {
             refused(&whole, true, &format!("page {block} zeroed"));
         }
     }
-    assert!(in_use > 15, "{in_use}");
+    assert!(in_use > 13, "{in_use}");
     refused(&good[..good.len() - 32], false, "no digest");
     refused(&[&good[..], b"x"].concat(), false, "a byte more");
     refused(b"", false, "nothing");

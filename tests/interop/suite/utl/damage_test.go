@@ -54,7 +54,8 @@ func TestDamage(t *testing.T) {
 }
 
 // TestDamageWithoutDigest overwrites each page of a snapshot and restores it with
-// --skip-hash-check. If the page is in use, the restore must fail. Otherwise it must succeed.
+// --skip-hash-check. If the page is in use, the restore must fail. Otherwise it must succeed,
+// as it must with one of the two meta pages.
 func TestDamageWithoutDigest(t *testing.T) {
 	us := ours(t)
 	harness.EachServer(t, func(t *testing.T, bin harness.Binary) {
@@ -62,6 +63,8 @@ func TestDamageWithoutDigest(t *testing.T) {
 		good := read(t, m.snapshot)
 		dir := t.TempDir()
 		kinds := pageKinds(t, us, m.snapshot)
+		kinds[0], kinds[1] = free, free
+		refused(t, us, dir, append(bytes.Repeat([]byte{0xa5}, 2*blockLen), good[2*blockLen:]...), "both meta pages", "--skip-hash-check")
 		refusals, harmless := 0, 0
 		for page := range (len(good) - digestLen) / blockLen {
 			data := bytes.Clone(good)

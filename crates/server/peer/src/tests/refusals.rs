@@ -129,7 +129,7 @@ fn members_of_other_clusters_are_refused() {
 
 #[test]
 fn a_member_of_another_founding_learns_of_its_removal() {
-    let (survivor, mut empty) = (TestMember::start(1), TestMember::start(2));
+    let (mut survivor, mut empty) = (TestMember::start(1), TestMember::start(2));
     survivor.transport.claim_founding(node::FoundingClaim::parse("a").unwrap());
     empty.transport.claim_founding(node::FoundingClaim::parse("b").unwrap());
     empty.knows(&[&survivor]);
