@@ -73,7 +73,7 @@ fn r5_1_created_comes_before_events() {
     let replies = world.drain(stream);
     assert_eq!(replies[0], created(0, 2));
     // There was no watcher before, so the first event comes from the history.
-    assert_eq!(summary(&replies[1..]), [row(0, 3, "a@2"), row(0, 3, "a@3")]);
+    assert_eq!(summary(&replies[1..]), [row(0, 2, "a@2"), row(0, 3, "a@3")]);
 }
 
 /// An intended difference from etcd (contract/deviations.tsv, 5.7).
@@ -178,7 +178,7 @@ fn r5_5_compacted_starts_keep_their_id_until_cancelled() {
     world.create(stream, create(3));
     let replies = world.drain(stream);
     assert_eq!(replies[..2], [canceled(8, 5), created(8, 5)]);
-    let from_compacted = [row(8, 5, "a@3 a@4"), row(8, 5, "a@5")];
+    let from_compacted = [row(8, 4, "a@3 a@4"), row(8, 5, "a@5")];
     assert_eq!(summary(&replies[2..]), from_compacted, "from the compacted revision itself");
 }
 
