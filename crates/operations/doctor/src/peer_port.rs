@@ -45,7 +45,7 @@ impl PeerPort {
         let (weight, next) = if is_only_member && self == PeerPort::ThisMachine {
             (
                 Weight::Note,
-                "only programs on its machine, or in its pod, reach the port. If you do not trust them, use https:// peer URLs with `--certs-dir`",
+                "only programs on its machine, or in its pod, reach the port. If you do not trust them, use https:// peer URLs with `--certs-dir`".into(),
             )
         } else {
             (Weight::Fail, next)
