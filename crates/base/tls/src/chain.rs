@@ -8,7 +8,7 @@
 //!
 //! Some chains that Go accepts are still refused, because `webpki` or `ring` cannot check them. They are listed in
 //! `contract/deviations.tsv`:
-//! - RSA keys below 2048 bits, signatures by P-224 keys, and SHA-512 signatures by P-256 or P-384 keys;
+//! - RSA keys below 2048 bits, and signatures by P-224 keys;
 //! - more than 6 intermediate certificates, or one whose name and key also occur below it;
 //! - an intermediate certificate of X.509 version 1;
 //! - below the trusted certificate: a start before 1970, a path length above 255, an empty list

@@ -1,4 +1,4 @@
-//! The elliptic curve P-521, which `ring` does not support. etcd creates its own certificates with such keys.
+//! The ECDSA that `ring` does not support: the curve P-521, on which etcd creates its own keys, and SHA-512 on the others.
 
 use std::{fmt, sync::Arc};
 
@@ -20,44 +20,69 @@ use sha2::{Digest, Sha256, Sha384, Sha512};
 
 use crate::der;
 
-/// Length of a field element, in bytes.
+/// Length of a field element of P-521, in bytes.
 const FIELD_BYTES: usize = 66;
 const SECP521R1: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 
-/// The algorithms for certificate signatures, one per hash function.
-pub(crate) static SIGNATURES: [&dyn SignatureVerificationAlgorithm; 3] =
-    [&P521_SHA512, &P521_SHA384, &P521_SHA256];
+/// The algorithms for certificate signatures.
+pub(crate) static SIGNATURES: [&dyn SignatureVerificationAlgorithm; 5] = [
+    &P521_SHA512,
+    &Algorithm { signature: alg_id::ECDSA_SHA384, hash: hash::<Sha384>, ..P521_SHA512 },
+    &Algorithm { signature: alg_id::ECDSA_SHA256, hash: hash::<Sha256>, ..P521_SHA512 },
+    &Algorithm { curve: alg_id::ECDSA_P384, verify: on_p384, ..P521_SHA512 },
+    &Algorithm { curve: alg_id::ECDSA_P256, verify: on_p256, ..P521_SHA512 },
+];
 /// The signature in handshakes.
 pub(crate) static HANDSHAKE: [&dyn SignatureVerificationAlgorithm; 1] = [&P521_SHA512];
 
-static P521_SHA512: Algorithm =
-    Algorithm { signature: alg_id::ECDSA_SHA512, hash: |text| Sha512::digest(text).to_vec() };
-static P521_SHA384: Algorithm =
-    Algorithm { signature: alg_id::ECDSA_SHA384, hash: |text| Sha384::digest(text).to_vec() };
-static P521_SHA256: Algorithm =
-    Algorithm { signature: alg_id::ECDSA_SHA256, hash: |text| Sha256::digest(text).to_vec() };
+const P521_SHA512: Algorithm = Algorithm {
+    curve: alg_id::ECDSA_P521,
+    signature: alg_id::ECDSA_SHA512,
+    hash: hash::<Sha512>,
+    verify: on_p521,
+};
+
+type Verified = Result<(), p521::ecdsa::Error>;
 
 #[derive(Debug)]
 struct Algorithm {
+    curve: AlgorithmIdentifier,
     signature: AlgorithmIdentifier,
     hash: fn(&[u8]) -> Vec<u8>,
+    verify: fn(key: &[u8], hash: &[u8], signature: &[u8]) -> Verified,
 }
 
 impl SignatureVerificationAlgorithm for Algorithm {
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
-        let key = VerifyingKey::from_sec1_bytes(key).map_err(|_| InvalidSignature)?;
-        let signature = Signature::from_der(signature).map_err(|_| InvalidSignature)?;
-        let hash = padded(&(self.hash)(message)).ok_or(InvalidSignature)?;
-        key.verify_prehash(&hash, &signature).map_err(|_| InvalidSignature)
+        (self.verify)(key, &(self.hash)(message), signature).map_err(|_| InvalidSignature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        alg_id::ECDSA_P521
+        self.curve
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
         self.signature
     }
+}
+
+fn hash<D: Digest>(text: &[u8]) -> Vec<u8> {
+    D::digest(text).to_vec()
+}
+
+fn on_p521(key: &[u8], hash: &[u8], signature: &[u8]) -> Verified {
+    let hash = padded(hash).ok_or_else(p521::ecdsa::Error::new)?;
+    VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&hash, &Signature::from_der(signature)?)
+}
+
+fn on_p384(key: &[u8], hash: &[u8], signature: &[u8]) -> Verified {
+    use p384::ecdsa::{Signature, VerifyingKey};
+    VerifyingKey::from_sec1_bytes(key)?.verify_prehash(hash, &Signature::from_der(signature)?)
+}
+
+fn on_p256(key: &[u8], hash: &[u8], signature: &[u8]) -> Verified {
+    use p256::ecdsa::{Signature, VerifyingKey};
+    VerifyingKey::from_sec1_bytes(key)?.verify_prehash(hash, &Signature::from_der(signature)?)
 }
 
 /// Pads a number to the length of a field element; `None` if it is too long.
@@ -67,7 +92,7 @@ fn padded(number: &[u8]) -> Option<[u8; FIELD_BYTES]> {
     Some(bytes)
 }
 
-/// The private key in a file, if it belongs to this curve.
+/// The private key in a file, if it is on P-521.
 pub(crate) fn signing_key(key: &PrivateKeyDer<'_>) -> Option<Arc<dyn SigningKey>> {
     let (outer_curve, sec1) = match key {
         PrivateKeyDer::Sec1(key) => (None, key.secret_sec1_der()),

@@ -66,12 +66,8 @@ func deviationOf(chain []*x509.Certificate) string {
 				return "below 2048 bits"
 			}
 		case *ecdsa.PublicKey:
-			bits := key.Params().BitSize
-			if i > 0 && bits == 224 {
+			if i > 0 && key.Params().BitSize == 224 {
 				return "P-224"
-			}
-			if i > 0 && bits < 521 && chain[i-1].SignatureAlgorithm == x509.ECDSAWithSHA512 {
-				return "SHA-512"
 			}
 		}
 		if reason := deviationOfConstraints(c, chain[:i]); reason != "" {
