@@ -38,6 +38,9 @@ pub(crate) fn list(resource: &Resource, form: Form, objects: Vec<Value>, of_list
     };
     let mut list = json!({"kind": kind, "apiVersion": version, "metadata": of_list});
     list[field] = objects.into_iter().map(|object| item(resource, form, object)).collect();
+    if form.view == View::Whole && resource.definition.is_some() && list["metadata"]["continue"].is_null() {
+        list["metadata"]["continue"] = "".into();
+    }
     if form.view == View::Table {
         let definition = |column: &Column| {
             json!({"name": column.name, "type": column.kind, "format": column.format,

@@ -21,12 +21,16 @@ const RULE_GATES: &[&str] = &[
     "HPAScaleToZero",
     "ImageVolume",
     "InPlacePodLevelResourcesVerticalScaling",
+    "InPlacePodVerticalScalingInitContainers",
     "ManifestBasedAdmissionControlConfig",
     "MaxUnavailableStatefulSet",
+    "MutableCSINodeAllocatableCount",
     "MutablePodResourcesForSuspendedJobs",
     "MutableSchedulingDirectivesForSuspendedJobs",
     "MutatingAdmissionPolicy",
+    "NodeDeclaredFeatures",
     "PodLevelResourcesFixDefaulting",
+    "PodLevelResourcesFixKubeletQOSClass",
     "PodTopologyLabelsAdmission",
     "RelaxedServiceNameValidation",
     "RestartAllContainersOnContainerExits",
@@ -53,6 +57,11 @@ pub struct Release {
 pub fn is_on(gate: &str) -> bool {
     debug_assert!(RULE_GATES.contains(&gate), "{gate} is not among the gates of rules");
     !Release::current().off.contains(gate)
+}
+
+/// Whether a rule or a field follows a gate.
+pub fn has_effect(gate: &str) -> bool {
+    RULE_GATES.contains(&gate) || gated_fields().any(|row| row.list(2).contains(&gate))
 }
 
 /// Whether the release has a rule that came with a minor version, and has no gate.
@@ -170,7 +179,7 @@ impl Release {
             set_member(&mut self.unhonoured, name, is_wanted);
             return !is_wanted;
         }
-        let has_effect = RULE_GATES.contains(&name) || gated_fields().any(|row| row.list(2).contains(&name));
+        let has_effect = has_effect(name);
         if has_effect {
             set_member(&mut self.off, name, !is_wanted);
         }

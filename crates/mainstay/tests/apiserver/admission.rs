@@ -181,7 +181,7 @@ fn versions_are_converted() {
     // Selectors refer to the version in the request.
     let (_, list) = api.get(&format!("{}?fieldSelector=spec.name%3DEmma&limit=2", books("v2")));
     let found = list["items"].as_array().unwrap();
-    assert_eq!((found.len(), &list["metadata"]["continue"]), (1, &Value::Null), "{list}");
+    assert_eq!((found.len(), &list["metadata"]["continue"]), (1, &json!("")), "{list}");
     assert_eq!(found[0]["metadata"]["name"], "one");
     let (code, two) = api.admin_asks(
         "PATCH",

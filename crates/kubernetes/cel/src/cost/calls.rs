@@ -151,7 +151,8 @@ fn function(
         (None, "cidr" | "isIP" | "isCIDR" | "ip" | "quantity" | "isQuantity" | "semver" | "isSemver") => {
             (first.scan(LETTER), None)
         }
-        (None, "matches") => (matching(first, second), None),
+        // Earlier releases charge only the method.
+        (None, "matches") if kube_model::release::binary_is_at_least(37) => (matching(first, second), None),
         (None, "bytes") if may_be("string") => {
             (converting, Some(Size { max: first.max.wrapping_mul(4), ..first }))
         }

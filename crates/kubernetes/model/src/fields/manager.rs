@@ -328,9 +328,7 @@ impl FieldManager<'_> {
     /// Adapts the owners to the versions and schemas that the resource has now.
     fn refresh(&self, owners: &mut Owners) {
         owners.retain(|_, owned| match self.version(&owned.api_version) {
-            Version::Same
-                if owned.api_version == self.api_version && matches!(self.node, Node::Schema { .. }) =>
-            {
+            Version::Same if owned.api_version == self.api_version => {
                 follow_schema(self.node, &mut owned.fields);
                 true
             }

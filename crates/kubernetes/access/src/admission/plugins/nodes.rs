@@ -78,7 +78,8 @@ fn node_of(attributes: &Attributes<'_>, pod: Pod<'_>) -> Result<Value> {
 /// Some resizes need a kubelet that has declared a feature.
 pub(super) fn check_features(attributes: &Attributes<'_>, pod: &Value, old: Option<&Value>) -> Result<()> {
     let pod = Pod::of(pod);
-    let Some(old) = resized(attributes, pod, old) else { return Ok(()) };
+    let old = resized(attributes, pod, old).filter(|_| kube_model::release::is_on("NodeDeclaredFeatures"));
+    let Some(old) = old else { return Ok(()) };
     let mut first = pod.spec().init_containers().iter().zip(old.spec().init_containers());
     let needed = [
         ("InPlacePodLevelResourcesVerticalScaling", !pod.spec().resources().same(old.spec().resources())),
@@ -108,7 +109,7 @@ pub(super) fn check_features(attributes: &Attributes<'_>, pod: &Value, old: Opti
 /// Refuses a resize that the node could never carry out.
 pub(super) fn check_resize(attributes: &Attributes<'_>, pod: &Value, old: Option<&Value>) -> Result<()> {
     let pod = Pod::of(pod);
-    if resized(attributes, pod, old).is_none() {
+    if resized(attributes, pod, old).is_none() || !kube_model::release::binary_is_at_least(36) {
         return Ok(());
     }
     let node = node_of(attributes, pod)?;

@@ -66,7 +66,8 @@ fn of_containers(spec: PodSpec<'_>, part: Part) -> Amounts {
 
 /// The quality-of-service class of a pod.
 pub(super) fn quality(spec: PodSpec<'_>) -> &'static str {
-    let holders = if has_own_resources(spec) {
+    let counts_empty = !release::is_on("PodLevelResourcesFixKubeletQOSClass");
+    let holders = if has_own_resources(spec) || (counts_empty && !spec.resources().is_nil()) {
         vec![spec.resources()]
     } else {
         regular_and_init(spec).map(|container| container.resources()).collect()

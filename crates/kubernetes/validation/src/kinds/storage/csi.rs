@@ -109,11 +109,10 @@ impl Strategy for Nodes {
         let stored: BTreeMap<_, _> =
             old.spec().drivers().iter().map(|driver| (driver.name().get(), driver)).collect();
         let drivers = node.spec().drivers();
+        let mutable: &[&str] =
+            if release::is_on("MutableCSINodeAllocatableCount") { &["allocatable"] } else { &[] };
         for driver in drivers {
-            if stored
-                .get(driver.name().get())
-                .is_some_and(|stored| !driver.same_but(*stored, &["allocatable"]))
-            {
+            if stored.get(driver.name().get()).is_some_and(|stored| !driver.same_but(*stored, mutable)) {
                 internal::invalid(e, driver.at(&drivers.field_path()), "field is immutable");
             }
         }

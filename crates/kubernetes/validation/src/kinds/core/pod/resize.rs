@@ -6,7 +6,7 @@ use super::{WHOLE, is_static};
 use crate::{
     kinds::core::{
         pod_resources::{self, quality},
-        pod_spec::is_windows,
+        pod_spec::{is_sidecar, is_windows},
         resources::{CPU_AND_MEMORY, ResourceList},
     },
     prelude::*,
@@ -107,10 +107,22 @@ fn same_names(containers: List<'_, Container<'_>>, old: List<'_, Container<'_>>,
 }
 
 fn containers(spec: PodSpec<'_>, old: PodSpec<'_>, e: &mut Errors) {
+    // Earlier releases refuse each resize of a pod in which a resizable container has claims.
+    let mut resizable =
+        old.containers().iter().chain(old.init_containers().iter().filter(|own| is_sidecar(*own)));
+    if !release::binary_is_at_least(37) && resizable.any(|own| !own.resources().claims().is_empty()) {
+        return e.firm(|e| e.forbidden(spec, "only cpu and memory resources are mutable"));
+    }
     let is_allowed = |now: Container<'_>, old: Container<'_>| {
         now.resize_policy().same(old.resize_policy()) && only_resized(now.resources(), old.resources())
     };
     for (container, old) in spec.init_containers().iter().zip(old.init_containers()) {
+        if !is_sidecar(old) && !release::is_on("InPlacePodVerticalScalingInitContainers") {
+            if !container.same(old) {
+                e.forbidden(spec, "resources for non-sidecar init containers are immutable");
+            }
+            continue;
+        }
         none_removed(container.resources(), old.resources(), "", e);
         if !is_allowed(container, old) {
             e.forbidden(

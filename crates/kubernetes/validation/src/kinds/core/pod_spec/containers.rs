@@ -85,7 +85,7 @@ fn runs_once(init: Container<'_>, e: &mut Errors) {
     ] {
         e.check(part).forbidden("may not be set for init containers without restartPolicy=Always");
     }
-    for policy in init.resize_policy() {
+    for policy in init.resize_policy().iter().filter(|_| release::binary_is_at_least(36)) {
         let why = "must not be set to 'RestartContainer' for non-sidecar initContainers";
         e.check(policy.restart_policy()).that(policy.restart_policy() != "RestartContainer", why);
     }
