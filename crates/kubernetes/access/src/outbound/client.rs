@@ -3,7 +3,9 @@
 use std::{
     collections::BTreeMap,
     error::Error,
-    fmt, io,
+    fmt,
+    future::{poll_fn, ready},
+    io,
     pin::Pin,
     sync::{
         Arc, Mutex, MutexGuard,
@@ -23,7 +25,7 @@ use hyper::{
 use hyper_util::{
     client::legacy::{
         self,
-        connect::{Connected, Connection},
+        connect::{Connected, Connection, capture_connection},
     },
     rt::{TokioExecutor, TokioIo, TokioTimer},
 };
@@ -51,8 +53,8 @@ const CALLS_MAX: usize = 512;
 const IDLE_MAX: usize = 32;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The timeout where other endpoints remain. The pods of a lost node stay ready for a while, and refuse nothing.
-const SHORT_DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an endpoint is tried alone. The pods of a lost node stay ready for a while, and refuse nothing.
+const HEAD_START: Duration = Duration::from_secs(2);
 /// How long an endpoint that has failed is tried last.
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
 /// How often a request is sent again because its response asks for that, as in client-go.
@@ -106,7 +108,7 @@ struct Inner {
 impl Client {
     /// Has no connections yet.
     pub fn new(route: Route, tls: Option<Tls>) -> Client {
-        let connector = Connector { route, tls, has_choice: Arc::default() };
+        let connector = Connector { route, tls };
         let pool = legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
@@ -125,15 +127,31 @@ impl Client {
     /// # Errors
     /// The error of the last endpoint.
     pub async fn connect(&self, sockets: Vec<Socket>) -> Result<Box<dyn Stream>, String> {
-        let mut last = String::new();
-        for socket in self.0.in_order(sockets) {
-            match self.0.connector.connect(&socket).await {
-                Ok(stream) => return Ok(stream),
-                Err(why) => last = why,
-            }
-            self.0.failed().insert(socket, Instant::now());
+        let connector = &self.0.connector;
+        let attempt = |socket: Socket| async move { Ok(connector.connect(&socket).await?) };
+        self.0.first(sockets, &mut None, attempt).await.map_err(|failure| failure.why)
+    }
+
+    /// Connects to each endpoint, and sends nothing.
+    ///
+    /// # Errors
+    /// Names the first endpoint that fails.
+    pub async fn rehearse(&self, sockets: &[Socket], time_limit: Duration) -> Result<(), String> {
+        let attempts = sockets.iter().map(|socket| async move {
+            let connected = timeout(time_limit, self.0.connector.connect(socket)).await;
+            let connected = connected.unwrap_or_else(|_| Err(DEADLINE_EXCEEDED.to_owned()));
+            connected.map(drop).map_err(|why| format!("{socket}: {why}"))
+        });
+        super::concurrently(attempts).await.into_iter().collect()
+    }
+
+    /// Whether an endpoint has only ciphers or keys that we refuse. Programs in Go may accept them.
+    pub async fn is_incompatible(&self, socket: &Socket) -> bool {
+        let Connector { route, tls: Some(tls) } = &self.0.connector else { return false };
+        match route.connect(socket, None, DIAL_TIMEOUT).await {
+            Ok(stream) => tls.is_incompatible(stream).await,
+            Err(_) => false,
         }
-        Err(last)
     }
 
     /// Sends a request whose URI is a path, and returns when the head of the response has arrived. Only a read is
@@ -192,7 +210,6 @@ impl Inner {
 
     /// Begins at a random endpoint, so that all share the calls.
     fn in_order(&self, mut sockets: Vec<Socket>) -> Vec<Socket> {
-        self.connector.has_choice.store(sockets.len() > 1, Relaxed);
         let first = kube_model::random::jitter() as usize % sockets.len().max(1);
         sockets.rotate_left(first);
         let mut failed = self.failed();
@@ -201,7 +218,50 @@ impl Inner {
         sockets
     }
 
-    /// `asked` gets the endpoint that is being waited for.
+    /// Returns the result of the first attempt that succeeds. The next endpoint is tried when one fails, or has had its
+    /// head start. A slow attempt continues meanwhile, since all endpoints may be behind one slow tunnel. `asked` gets the
+    /// endpoint that is being waited for.
+    async fn first<T, A: Future<Output = Result<T, Failure>>>(
+        &self,
+        sockets: Vec<Socket>,
+        asked: &mut Option<Socket>,
+        attempt: impl Fn(Socket) -> A,
+    ) -> Result<T, Failure> {
+        let mut waiting = self.in_order(sockets).into_iter();
+        let mut running: Vec<(Socket, Pin<Box<A>>)> = Vec::new();
+        let mut last = Failure::from("there is no endpoint".to_owned());
+        loop {
+            running.extend(waiting.next().map(|socket| (socket.clone(), Box::pin(attempt(socket)))));
+            let Some(newest) = running.last().map(|(socket, _)| socket.clone()) else { return Err(last) };
+            *asked = Some(newest.clone());
+            let next_result = poll_fn(|cx| {
+                for (at, (_, attempt)) in running.iter_mut().enumerate() {
+                    if let Poll::Ready(result) = attempt.as_mut().poll(cx) {
+                        return Poll::Ready((at, result));
+                    }
+                }
+                Poll::Pending
+            });
+            let Ok((at, result)) = timeout(HEAD_START, next_result).await else {
+                self.failed().insert(newest, Instant::now());
+                continue;
+            };
+            let (socket, _) = running.remove(at);
+            match result {
+                Ok(done) => {
+                    self.failed().remove(&socket);
+                    *asked = Some(socket);
+                    return Ok(done);
+                }
+                Err(failure) => last = failure,
+            }
+            self.failed().insert(socket, Instant::now());
+            if last.is_broken {
+                return Err(last);
+            }
+        }
+    }
+
     async fn send(
         &self,
         sockets: Vec<Socket>,
@@ -209,25 +269,35 @@ impl Inner {
         asked: &mut Option<Socket>,
     ) -> Result<Response<Incoming>, Failure> {
         let _permit = self.calls.acquire().await;
-        let mut last = Failure::from("there is no endpoint".to_owned());
-        for socket in self.in_order(sockets) {
-            *asked = Some(socket.clone());
-            let sent = self.send_to(&socket, request).await?;
+        let response = self.first(sockets, asked, |socket| self.begin(socket, request.clone())).await?.await;
+        if response.is_err() {
+            self.failed().extend(asked.clone().map(|socket| (socket, Instant::now())));
+        }
+        response
+    }
+
+    /// Returns as soon as the request has a connection. The other attempts are then dropped before they are polled again, so
+    /// only one endpoint gets the request.
+    async fn begin(&self, socket: Socket, mut request: Request<Bytes>) -> Result<Sending<'_>, Failure> {
+        let connection = capture_connection(&mut request);
+        let mut sending: Sending<'_> = Box::pin(async move {
+            let sent = self.send_to(&socket, &request).await?;
             let host = self.connector.tls.as_ref().map_or(&socket.host, |tls| &tls.name);
             requests::count(host, request.method(), sent.as_ref().ok().map(Response::status));
-            let error = match sent {
-                Ok(response) => return Ok(response),
-                Err(error) => error,
-            };
-            self.failed().insert(socket, Instant::now());
-            let causes = std::iter::successors(Some(&error as &dyn Error), |cause| (*cause).source());
-            let why = causes.last().map(ToString::to_string).unwrap_or_default();
-            last = Failure { why, is_broken: !error.is_connect() };
-            if last.is_broken {
-                break;
-            }
+            sent.map_err(|error| {
+                let causes = std::iter::successors(Some(&error as &dyn Error), |cause| (*cause).source());
+                let why = causes.last().map(ToString::to_string).unwrap_or_default();
+                Failure { why, is_broken: !error.is_connect() }
+            })
+        });
+        let early = poll_fn(|cx| match sending.as_mut().poll(cx) {
+            Poll::Pending if connection.connection_metadata().is_some() => Poll::Ready(None),
+            polled => polled.map(Some),
+        });
+        match early.await {
+            Some(response) => Ok(Box::pin(ready(Ok(response?)))),
+            None => Ok(sending),
         }
-        Err(last)
     }
 
     async fn send_to(
@@ -259,6 +329,8 @@ impl Inner {
     }
 }
 
+type Sending<'a> = Pin<Box<dyn Future<Output = Result<Response<Incoming>, Failure>> + Send + 'a>>;
+
 /// The pause after which a server that is overloaded or failing wants the request again.
 fn retry_after(response: &Response<Incoming>) -> Option<Duration> {
     let seconds: u16 = response.headers().get(header::RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
@@ -284,14 +356,11 @@ fn was_kept(error: &legacy::Error) -> bool {
 struct Connector {
     route: Route,
     tls: Option<Tls>,
-    /// Whether the server had several endpoints at the last call.
-    has_choice: Arc<AtomicBool>,
 }
 
 impl Connector {
     async fn connect(&self, socket: &Socket) -> Result<Box<dyn Stream>, String> {
-        let dial_timeout = if self.has_choice.load(Relaxed) { SHORT_DIAL_TIMEOUT } else { DIAL_TIMEOUT };
-        self.route.connect(socket, self.tls.as_ref(), dial_timeout).await
+        self.route.connect(socket, self.tls.as_ref(), DIAL_TIMEOUT).await
     }
 }
 
@@ -442,6 +511,28 @@ mod tests {
         let (mute, count) = server(0).await;
         assert!(call(&client, &[&mute]).await.unwrap_err().is_broken);
         assert_eq!(count.load(Relaxed), 1);
+    }
+
+    #[tokio::test]
+    async fn behind_a_slow_tunnel_one_endpoint_gets_the_request() {
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let own = Socket { host: "127.0.0.1".into(), port: proxy.local_addr().unwrap().port() };
+        let client = Client::new(Route::ConnectTcp { proxy: own.clone(), tls: None, login: None }, None);
+        let endpoints = [&own, &Socket { port: own.port - 1, ..own.clone() }];
+        let mut tunnels = Vec::new();
+        // Neither tunnel opens before the head start of the first has ended.
+        let serve = async {
+            for _ in endpoints {
+                let mut lines = BufReader::new(proxy.accept().await.unwrap().0).lines();
+                while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+                tunnels.push(lines);
+            }
+            tunnels[0].get_mut().write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            while !tunnels[0].next_line().await.unwrap().unwrap().is_empty() {}
+            assert_eq!(tunnels[1].next_line().await.unwrap(), None);
+            tunnels[0].get_mut().write_all(b"HTTP/1.1 204 OK\r\n\r\n").await.unwrap();
+        };
+        assert_eq!(tokio::join!(call(&client, &endpoints), serve).0.unwrap().status(), 204);
     }
 
     #[tokio::test]

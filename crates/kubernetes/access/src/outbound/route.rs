@@ -9,7 +9,7 @@ use hyper_util::{
     client::legacy::connect::{HttpConnector, proxy::SocksV5},
     rt::TokioIo,
 };
-use rustls::{ClientConfig, pki_types::ServerName};
+use rustls::{AlertDescription, ClientConfig, Error, pki_types::ServerName};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -46,6 +46,22 @@ impl Tls {
         let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(name, stream);
         let stream = timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| "TLS handshake timeout")?;
         Ok(Box::new(stream.map_err(|error| format!("tls: {}", tls::explain(&error)))?))
+    }
+
+    /// Whether the handshake fails over ciphers or keys, rather than over the connection.
+    pub(super) async fn is_incompatible(&self, stream: Box<dyn Stream>) -> bool {
+        let Ok(name) = ServerName::try_from(self.name.clone()) else { return false };
+        let failure = TlsConnector::from(Arc::clone(&self.config)).connect(name, stream).await.err();
+        matches!(
+            failure.as_ref().and_then(|error| error.get_ref()?.downcast_ref::<Error>()),
+            Some(
+                Error::InvalidCertificate(_)
+                    | Error::PeerIncompatible(_)
+                    | Error::AlertReceived(
+                        AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity
+                    )
+            )
+        )
     }
 }
 
