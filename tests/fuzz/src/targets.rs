@@ -61,6 +61,7 @@ pub const TARGETS: &[Target] = &[
     kubernetes::SELECTOR,
     kubernetes::JSONPATH,
     kubernetes::QUANTITY,
+    kubernetes::OPENAPI,
     kubernetes::writes::PATCH,
     kubernetes::writes::APPLY,
     kubernetes::writes::VALIDATION,

@@ -14,10 +14,16 @@ mod settings;
 mod versioned;
 mod webhooks;
 
-use std::{future::Future, path::PathBuf, pin::pin, sync::Arc, time::Instant};
+use std::{
+    future::Future,
+    path::PathBuf,
+    pin::pin,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use kube_json::Value;
-use kube_model::{catalog::Resource, release, status::Result};
+use kube_model::{catalog::Resource, release, status::Result, webhook::Address};
 
 use attributes::Attributes;
 pub use attributes::{Notes, Operation, Request};
@@ -110,6 +116,11 @@ impl Admission {
             ManifestKind::MutatingWebhook => self.webhooks.mutating.set_manifests(objects),
             ManifestKind::ValidatingWebhook => self.webhooks.validating.set_manifests(objects),
         }
+    }
+
+    /// The name, address and timeout of each webhook in those directories.
+    pub fn manifest_webhooks(&self) -> Vec<(String, Address, Duration)> {
+        self.webhooks.of_manifests()
     }
 
     /// Whether a plugin is enabled.

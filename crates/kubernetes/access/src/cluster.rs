@@ -105,8 +105,15 @@ pub enum StepKind<'a> {
     Phase,
     /// The plugin with this name. All webhooks of a phase count as one plugin, and all its policies as another.
     Plugin(&'static str),
-    /// One call of the webhook with this name, with the code of its verdict.
-    Webhook(&'a str, u16),
+    /// One call of a webhook.
+    Webhook {
+        /// The webhook's name.
+        name: &'a str,
+        /// The code of its verdict, or of the failure.
+        code: u16,
+        /// Why there is no verdict.
+        failure: Option<&'a str>,
+    },
 }
 
 /// A built-in resource that decisions depend on: its group and name, at version `v1`.

@@ -16,6 +16,7 @@ mod trust;
 use std::{
     collections::BTreeMap,
     future::{Future, poll_fn},
+    path::Path,
     sync::{Mutex, MutexGuard},
     task::Poll,
     time::Duration,
@@ -52,6 +53,20 @@ pub struct Outbound {
     pub egress: Egress,
     clients: Mutex<BTreeMap<Server, Client>>,
     services: service::Known,
+}
+
+/// Why a webhook has given no verdict.
+#[derive(Debug)]
+pub(crate) struct Unanswered {
+    /// The status of its response, or 503 if there is none.
+    pub(crate) code: u16,
+    pub(crate) why: String,
+}
+
+impl From<String> for Unanswered {
+    fn from(why: String) -> Unanswered {
+        Unanswered { code: 503, why }
+    }
 }
 
 /// What the connections to a webhook's server depend on.
@@ -91,7 +106,39 @@ impl Outbound {
         question: Vec<u8>,
         timeout: Duration,
     ) -> Result<Value, String> {
-        parse_response(&self.post(cluster, address, question, timeout).await?)
+        parse_response(&self.post(cluster, address, question, timeout).await.map_err(|failure| failure.why)?)
+    }
+
+    /// Connects to each endpoint of a webhook as a call would, and sends nothing.
+    ///
+    /// # Errors
+    /// Says why a call would fail.
+    pub async fn rehearse(
+        &self,
+        cluster: &dyn Cluster,
+        address: &Address,
+        timeout: Duration,
+    ) -> Result<(), String> {
+        let url = address.url()?;
+        self.client(Server::of(address, &url))?
+            .rehearse(&self.sockets(cluster, address, &url)?, timeout)
+            .await
+    }
+
+    /// Like [`Outbound::rehearse`], for the webhook in a kubeconfig file.
+    ///
+    /// # Errors
+    /// Says why a call would fail.
+    pub async fn rehearse_kubeconfig(&self, path: &Path) -> Result<(), String> {
+        let endpoint = Endpoint::of_kubeconfig(path, &self.egress).map_err(|error| error.to_string())?;
+        endpoint.rehearse().await
+    }
+
+    fn sockets(&self, cluster: &dyn Cluster, address: &Address, url: &Url) -> Result<Vec<Socket>, String> {
+        match address {
+            Address::Service(wanted, _) => self.services.find(cluster, wanted).map_err(|missing| missing.why),
+            Address::Url(..) => Ok(vec![Socket { host: url.host.clone(), port: url.port }]),
+        }
     }
 
     /// Whether a call needs to read neither certificate authorities nor the endpoints of a service.
@@ -111,25 +158,25 @@ impl Outbound {
         address: &Address,
         question: Vec<u8>,
         timeout: Duration,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, Unanswered> {
         let url = address.url()?;
         let path = format!("{}?timeout={}s", url.path, timeout.as_secs());
         let exchange = async {
-            let sockets = match address {
-                Address::Service(wanted, _) => {
-                    self.services.find(cluster, wanted).map_err(|missing| missing.why)?
-                }
-                Address::Url(..) => vec![Socket { host: url.host.clone(), port: url.port }],
-            };
+            let sockets = self.sockets(cluster, address, &url)?;
             let request = client::json_request(Request::post(&path))
                 .header(header::HOST, url.authority())
                 .header(header::USER_AGENT, AGENT)
                 .body(Bytes::from(question))
                 .map_err(|error| error.to_string())?;
             let response = self.client(Server::of(address, &url))?.fetch(sockets, request, timeout).await;
-            client::accepted(response.map_err(|failure| failure.why)?)
+            let response = response.map_err(|failure| failure.why)?;
+            let code = response.status().as_u16();
+            client::accepted(response).map_err(|why| Unanswered { code, why })
         };
-        exchange.await.map_err(|why| format!("Post \"https://{}{path}\": {why}", url.authority()))
+        exchange.await.map_err(|Unanswered { code, why }| Unanswered {
+            code,
+            why: format!("Post \"https://{}{path}\": {why}", url.authority()),
+        })
     }
 
     fn clients(&self) -> MutexGuard<'_, BTreeMap<Server, Client>> {

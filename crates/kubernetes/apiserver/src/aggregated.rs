@@ -5,11 +5,14 @@ pub(crate) mod local;
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Arc, Mutex, RwLock},
+    sync::{Arc, Mutex, MutexGuard, RwLock},
 };
 
-use http::{HeaderMap, HeaderName, HeaderValue};
-use kube_access::outbound::{Client, Route, Tls, Trust, service};
+use http::{HeaderMap, HeaderName, HeaderValue, header};
+use kube_access::{
+    MASTERS,
+    outbound::{Client, Route, Socket, Tls, Trust, service},
+};
 use kube_json::Value;
 use kube_model::{
     api::apiregistration_v1::APIService, object::meta, openapi::v2::Foreign, user::User, view::View,
@@ -17,7 +20,7 @@ use kube_model::{
 };
 use kube_validation::kinds::Availability;
 use os::IgnorePoison;
-use telemetry::Declared;
+use telemetry::{Declared, log};
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{
@@ -33,31 +36,41 @@ pub(crate) struct Remote {
     pub(crate) object: Value,
     /// An error if the object's CA bundle is invalid.
     client: Result<Client, String>,
-    /// The server's most recent discovery response. It is kept when the object changes.
-    documents: Arc<Mutex<Option<Arc<Documents>>>>,
-    /// The reason of this server's last verdict, once that is stored. It is kept, too.
-    pub(crate) reported: Arc<Mutex<&'static str>>,
+    /// Accepts any certificate, as the probe of kube-apiserver does. The two would otherwise disagree about the condition.
+    pub(crate) prober: Result<Client, String>,
+    known: Arc<Mutex<Known>>,
+}
+
+/// What this server has learned about a remote. It is kept when the object changes.
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    /// The reason of this server's last verdict, once that is stored.
+    pub(crate) reported: &'static str,
+    /// Replaced only by different documents, so that the listings of all APIs can be kept.
+    pub(crate) documents: Option<Arc<Documents>>,
+    /// The last usable part of `/openapi/v2`.
+    pub(crate) old_schemas: Option<Arc<OldSchemas>>,
+    pub(crate) documents_asked: Option<Instant>,
+    pub(crate) old_schemas_asked: Option<Instant>,
+    /// The errors that were logged and still hold, by what is missing.
+    failures: BTreeMap<&'static str, String>,
 }
 
 /// The discovery and OpenAPI documents of a remote server.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Documents {
-    /// Its `APIResourceList`.
-    pub(crate) resources: Value,
+    /// Its resources as aggregated discovery lists them. The JSON text takes a tenth of the memory of a tree.
+    pub(crate) resources: Vec<u8>,
     /// Its entry in `/openapi/v3`; null if it has none.
     pub(crate) schemas: Value,
-    pub(crate) old_schemas: Arc<OldSchemas>,
 }
 
 /// A remote server's part of `/openapi/v2`.
 #[derive(Debug)]
 pub(crate) struct OldSchemas {
-    /// Empty if the server has never sent a usable document.
-    pub(crate) parts: Arc<Foreign>,
-    /// A hash of that document.
+    pub(crate) parts: Foreign,
+    /// A hash of its whole document.
     pub(crate) tag: String,
-    /// When the server was last asked.
-    pub(crate) asked: Instant,
 }
 
 /// By group and version.
@@ -123,13 +136,13 @@ impl Aggregated {
                     } else {
                         Trust::Pem(&bundle)
                     };
-                    let documents = earlier.map(|own| Arc::clone(&own.documents)).unwrap_or_default();
-                    let name = format!("{}.{}.svc", spec.service().name(), spec.service().namespace());
-                    let client = trust
-                        .config(identity)
-                        .map(|config| Client::new(route.clone(), Some(Tls { config, name })));
-                    let reported = earlier.map(|own| Arc::clone(&own.reported)).unwrap_or_default();
-                    Arc::new(Remote { client, documents, reported, object })
+                    let client_with = |trust: Trust<'_>| -> Result<Client, String> {
+                        let name = format!("{}.{}.svc", spec.service().name(), spec.service().namespace());
+                        Ok(Client::new(route.clone(), Some(Tls { config: trust.config(identity)?, name })))
+                    };
+                    let (client, prober) = (client_with(trust), client_with(Trust::Everybody));
+                    let known = earlier.map(|own| Arc::clone(&own.known)).unwrap_or_default();
+                    Arc::new(Remote { object, client, prober, known })
                 }
             };
             remotes.insert(key, remote);
@@ -149,18 +162,42 @@ impl Remote {
         stored_availability(&self.object) == Some(true)
     }
 
-    pub(crate) fn documents(&self) -> Option<Arc<Documents>> {
-        self.documents.lock().ignore_poison().clone()
+    pub(crate) fn group_version(&self) -> (&str, &str) {
+        let spec = APIService::of(&self.object).spec();
+        (spec.group().get(), spec.version().get())
     }
 
-    pub(crate) fn learn(&self, documents: Option<Documents>) {
-        *self.documents.lock().ignore_poison() = documents.map(Arc::new);
+    /// The path of its resources.
+    pub(crate) fn path(&self) -> String {
+        let (group, version) = self.group_version();
+        format!("/apis/{group}/{version}")
+    }
+
+    pub(crate) fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().ignore_poison()
+    }
+
+    pub(crate) fn documents(&self) -> Option<Arc<Documents>> {
+        self.known().documents.clone()
+    }
+
+    /// Logs why `what` is missing, unless it was for the same reason the last time.
+    pub(crate) fn log_outcome(&self, what: &'static str, failure: Option<&String>) {
+        let failures = &mut self.known().failures;
+        let Some(why) = failure else { return drop(failures.remove(what)) };
+        if failures.insert(what, why.clone()).as_ref() != Some(why) {
+            log!(Warn, "cannot ask an aggregated server", "name" => self.name(), "for" => what, "error" => why.as_str());
+        }
+    }
+
+    /// The endpoints of its service.
+    pub(crate) fn sockets(&self, cluster: &ClusterView) -> Result<Vec<Socket>, String> {
+        let wanted = wanted(&self.object).ok_or("the API service is local")?;
+        service::find(cluster, &wanted).map_err(|missing| missing.why)
     }
 
     pub(crate) fn backend(&self, cluster: &ClusterView, path: String) -> Result<Backend, String> {
-        let wanted = wanted(&self.object).ok_or("the API service is local")?;
-        let sockets = service::find(cluster, &wanted).map_err(|missing| missing.why)?;
-        Ok(Backend { sockets, client: self.client.clone()?, path, is_shared: true })
+        Ok(Backend { sockets: self.sockets(cluster)?, client: self.client.clone()?, path, is_shared: true })
     }
 }
 
@@ -194,6 +231,14 @@ pub(crate) fn known_availability(cluster: &ClusterView, object: &Value) -> Optio
         _ => format!("endpoints for service/{name} in {namespace:?} have no addresses"),
     };
     Some(Availability { is_available: false, reason, message })
+}
+
+/// The headers of this server's own requests.
+pub(crate) fn own_headers() -> Result<HeaderMap, String> {
+    let mut headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static("application/json"))]);
+    let (name, groups) = ("system:kube-aggregator".to_owned(), vec![MASTERS.to_owned()]);
+    name_user(&mut headers, &User { name, groups, ..User::default() })?;
+    Ok(headers)
 }
 
 /// Sets the headers that identify a user to a server that trusts this server as a proxy.

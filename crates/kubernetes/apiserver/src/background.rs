@@ -7,6 +7,7 @@ mod availability;
 mod cleaning;
 mod compaction;
 mod controllers;
+pub(crate) mod downloads;
 mod endpoints;
 mod flows;
 mod garbage;

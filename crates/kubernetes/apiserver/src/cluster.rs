@@ -1,11 +1,12 @@
 //! Read access to this server's objects, for authentication and admission.
 
+mod conversions;
 pub(crate) mod converters;
 mod namespaces;
 
 use std::{sync::Arc, time::Duration};
 
-use kube_access::{Cluster, Lookup, Pending, Step, Unreadable, outbound::Outbound};
+use kube_access::{Cluster, Lookup, Pending, Step, StepKind, Unreadable, outbound::Outbound};
 use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, Resource},
@@ -14,8 +15,9 @@ use kube_model::{
 };
 use kube_storage::{Entry, Objects, Store, raw};
 
+pub(crate) use self::conversions::Conversions;
 use self::namespaces::Namespaces;
-use crate::{metrics::Metrics, registry::Registry};
+use crate::{findings::FailingWebhooks, metrics::Metrics, registry::Registry};
 
 /// Reads objects, and converts them between versions. It cannot write. Clones share everything.
 #[derive(Clone)]
@@ -26,6 +28,8 @@ pub(crate) struct ClusterView {
     pub(crate) outbound: Option<Arc<Outbound>>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) namespaces: Arc<Namespaces>,
+    pub(crate) conversions: Arc<Conversions>,
+    pub(crate) failing_webhooks: Arc<FailingWebhooks>,
 }
 
 /// Decodes an object without its `managedFields`.
@@ -132,6 +136,9 @@ impl Cluster for ClusterView {
     }
 
     fn observe(&self, step: Step<'_>, time: Duration) {
+        if let StepKind::Webhook { name, failure, .. } = step.kind {
+            self.failing_webhooks.observe(name, failure);
+        }
         self.metrics.admission.observe(step, time);
     }
 }

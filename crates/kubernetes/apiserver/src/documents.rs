@@ -3,11 +3,13 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
-use crypto::digest::{SHA256, digest};
 use kube_model::{catalog::Catalog, status::Result};
 use os::IgnorePoison;
 
-use crate::aggregated::{self, Aggregated};
+use crate::{
+    aggregated::{self, Aggregated},
+    tag::tag_of,
+};
 
 /// A document in compact JSON.
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +76,7 @@ impl Documents {
             return Ok(document.clone());
         }
         let text = Bytes::from(build()?.into_boxed_slice());
-        let document = Document { tag: golang::hex(digest(&SHA256, &text).as_ref()), text };
+        let document = Document { tag: tag_of(&text), text };
         *kept = Some((sources, document.clone()));
         Ok(document)
     }

@@ -1,6 +1,10 @@
 //! The problems of this server that need an operator (`docs/findings.md`). Its log and its metrics show them.
 
-use std::{collections::BTreeMap, sync::Mutex};
+use std::{
+    collections::BTreeMap,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
 
 use os::IgnorePoison;
 use telemetry::log;
@@ -30,6 +34,38 @@ pub(crate) const MEMORY: Finding = Finding {
     severity: "warn",
     advice: "delete objects, or raise the server's memory limit to more than four times their size",
 };
+
+pub(crate) const WEBHOOK: Finding = Finding {
+    id: "apiserver-webhook",
+    severity: "warn",
+    advice: "start the webhook's pods, or mend its address or its caBundle; delete the configuration of one that is gone for good",
+};
+
+/// How long a failure counts if the webhook is not called again. It may have been deleted.
+const FAILURE_COUNTS_FOR: Duration = Duration::from_secs(300);
+
+/// The webhooks whose last call has failed, each with the first error and the time of the last.
+#[derive(Debug, Default)]
+pub(crate) struct FailingWebhooks(Mutex<BTreeMap<String, (String, Instant)>>);
+
+impl FailingWebhooks {
+    pub(crate) fn observe(&self, name: &str, failure: Option<&str>) {
+        let mut all = self.0.lock().ignore_poison();
+        match failure {
+            Some(why) => {
+                let now = Instant::now();
+                all.entry(name.to_owned()).or_insert_with(|| (why.to_owned(), now)).1 = now;
+            }
+            None => drop(all.remove(name)),
+        }
+    }
+
+    pub(crate) fn cases(&self) -> Vec<String> {
+        let mut all = self.0.lock().ignore_poison();
+        all.retain(|_, (_, time)| time.elapsed() < FAILURE_COUNTS_FOR);
+        all.iter().map(|(name, (why, _))| format!("the webhook {name} fails: {why}")).collect()
+    }
+}
 
 /// The open findings, each with its cases.
 #[derive(Debug, Default)]

@@ -45,6 +45,7 @@ mod runtime_config;
 mod server;
 mod settings;
 mod survey;
+mod tag;
 #[cfg(test)]
 mod testing;
 mod view;

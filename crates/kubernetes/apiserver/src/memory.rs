@@ -33,6 +33,8 @@ pub(crate) struct Limits {
     /// The stored objects, and their recent changes.
     pub(crate) stored: Option<usize>,
     pub(crate) history: Option<usize>,
+    /// What conversion webhooks have made of stored objects.
+    pub(crate) conversions: usize,
     /// The trees of one write. Beyond `trees`, the write runs alone.
     pub(crate) write: usize,
     /// The streams of all HTTP/2 connections, including those that are not authenticated yet.
@@ -70,6 +72,7 @@ impl Limits {
             write: limit / 2,
             stored: Some(limit / 3),
             history: Some(limit / 8),
+            conversions: limit / 16,
             streams: (limit / 8).min(512 * MIB),
             buffers: (limit / 16).min(512 * MIB),
             connections: limit / (256 << 10),

@@ -391,7 +391,6 @@ impl Metrics {
     pub(crate) fn page(&self, cluster: &dyn Cluster, store: &Store) -> String {
         let catalog = &cluster.catalog();
         self.forget_deleted(catalog);
-        self.admission.forget_deleted(cluster);
         self.flows.forget_deleted();
         let mut page = String::new();
         self.counters().iter().for_each(|metric| metric.write(&mut page));

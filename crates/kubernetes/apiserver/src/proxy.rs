@@ -90,11 +90,11 @@ impl Backend {
         Ok(response)
     }
 
-    /// Reads a small document. Unlike [`Backend::send`], this works on any thread.
-    pub(crate) async fn get(&self, headers: HeaderMap, bytes_max: usize) -> Result<Bytes, String> {
+    /// A `GET` that must succeed. Unlike [`Backend::send`], this works on any thread.
+    pub(crate) async fn get(&self, headers: HeaderMap) -> Result<Response<Incoming>, String> {
         let response = self.read_only(headers).await?;
         match response.status() {
-            status if status.is_success() => read(response, bytes_max).await,
+            status if status.is_success() => Ok(response),
             status => Err(format!("bad status: {}", status.as_u16())),
         }
     }

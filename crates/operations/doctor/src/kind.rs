@@ -85,6 +85,7 @@ table! {
     ApiServerUnreadable "apiserver-unreadable" Alerts "the API server [cannot list a resource](apiserver.md#unreadable-objects); only its own metrics and log show this";
     ApiServerAddress "apiserver-address" Alerts "two [services](apiserver.md#services) have the same cluster IP or node port; only the API server's metrics and log show this";
     ApiServerMemory "apiserver-memory" Alerts "stored objects have nearly used up [their part](apiserver.md#memory) of the API server's memory; only its own metrics and log show this";
+    ApiServerWebhook "apiserver-webhook" Alerts "the API server's last call of [a webhook](apiserver.md#admission) has failed; only its own metrics and log show this";
     TlsFiles "tls-files" Alerts "a member's files for TLS have changed, and cannot be used";
     TrustDiffers "trust-differs" AlertsIfLasting "a member trusts other authorities than the rest, or lacks some of their revocations";
     HandshakesRefused "handshakes-refused" Alerts "20 handshakes of clients in two minutes have failed over a certificate";

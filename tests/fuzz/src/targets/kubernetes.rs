@@ -11,6 +11,7 @@ use kube_model::{
     codec::{self, BodyKind, Media, Validation, read_body},
     footprint, jsonpath,
     object::{api_version_of, kind_of},
+    openapi::v2,
     quantity,
     selector::{self, Selector},
     yaml,
@@ -173,6 +174,25 @@ pub(crate) const JSONPATH: Target = Target {
     seeds: || texts(&[".a.l[?(@.t==\"x\")].v[-1]", ".a.b\\.c", ".a['b.c']", ".a.l[*].v[0:1]", "..t"]),
     memory: of_trees,
     len_max: 256,
+};
+
+pub(crate) const OPENAPI: Target = Target {
+    name: "kube-openapi",
+    what: "the OpenAPI document of an aggregated server: merged, and written in both formats",
+    run: |input| {
+        let document: Value = serde_json::from_slice(input).unwrap_or_default();
+        if let Ok(foreign) = v2::Foreign::of(&document, "g", "v1") {
+            v2::document(&Default::default(), &[&foreign]);
+            v2::encoded(&Default::default(), &[&foreign]);
+        }
+    },
+    seeds: || {
+        texts(&[r##"{"parameters": {"p": {"name": "p", "in": "query", "type": "string"}},
+            "paths": {"/apis/g/v1/a": {"parameters": [{"$ref": "#/parameters/p"}], "get": {"responses": {"200": {"schema": {"$ref": "#/definitions/A"}}}}}},
+            "definitions": {"A": {"properties": {"b": {"items": {"$ref": "#/definitions/A"}}}, "x-kubernetes-group-version-kind": [{"group": "g"}]}}}"##])
+    },
+    memory: of_trees,
+    len_max: 2 << 10,
 };
 
 pub(crate) const QUANTITY: Target = Target {

@@ -214,14 +214,19 @@ func mock(t *testing.T, handler http.HandlerFunc) (*httptest.Server, []byte) {
 }
 
 func mockAt(t *testing.T, address string, handler http.HandlerFunc) (*httptest.Server, []byte) {
+	server := mockWith(t, address, mockIdentity(), handler)
+	return server, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+}
+
+func mockWith(t *testing.T, address string, identity tls.Certificate, handler http.HandlerFunc) *httptest.Server {
 	server := &httptest.Server{Listener: must(net.Listen("tcp", address)), Config: &http.Server{Handler: handler, ErrorLog: log.New(io.Discard, "", 0)},
-		TLS: &tls.Config{Certificates: []tls.Certificate{mockIdentity()}}}
+		TLS: &tls.Config{Certificates: []tls.Certificate{identity}}}
 	server.StartTLS()
 	t.Cleanup(func() {
 		server.CloseClientConnections()
 		server.Close()
 	})
-	return server, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	return server
 }
 
 func verdict(review any, allowed bool) string {

@@ -3,7 +3,6 @@ package takeover
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -103,14 +102,7 @@ func TestOutside(t *testing.T) {
 			"--authentication-token-webhook-config-file=hook", "--audit-webhook-config-file=hook", "--audit-policy-file=policy",
 			"--audit-webhook-batch-max-size=1", "--audit-webhook-initial-backoff=500ms"), map[string]string{"hook": kubeconfig(server.URL, ""),
 			"policy": `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [{"level": "Metadata", "namespaces": ["audited"]}]}`})
-		a.want(201, "POST", services, `{"metadata": {"name": "hook"}, "spec": {"ports": [{"port": 443}]}}`)
-		// The mocks listen on loopback, so their endpoints are put into the store as a fixture.
-		for _, address := range []net.Addr{server.Listener.Addr(), twin.Listener.Addr()} {
-			port := address.(*net.TCPAddr).Port
-			s.put(pair{fmt.Append(nil, "/registry/endpointslices/default/hook", port), fmt.Appendf(nil, `{"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
-				"metadata": {"name": "hook%d", "namespace": "default", "labels": {"kubernetes.io/service-name": "hook"}}, "addressType": "IPv4",
-				"endpoints": [{"addresses": ["127.0.0.1"]}], "ports": [{"name": "", "port": %[1]d}]}`, port)})
-		}
+		a.serviceAt(s, "hook", server, twin)
 		behindService := strings.Replace(webhook("endpoints", "", authority, 15), `"url":""`, `"service":{"namespace":"default","name":"hook"}`, 1)
 		for name, hook := range map[string]string{"admission": webhook("admission", server.URL, authority, 15), "endpoints": behindService} {
 			a.want(201, "POST", admission+"/validatingwebhookconfigurations", hook)

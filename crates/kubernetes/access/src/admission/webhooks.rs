@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     cluster::{BuiltIn, Cluster, StepKind},
-    outbound::{self, Outbound},
+    outbound::{self, Outbound, Unanswered},
 };
 
 /// Default timeout of a webhook, in seconds.
@@ -113,6 +113,13 @@ impl Webhooks {
         }
     }
 
+    pub(super) fn of_manifests(&self) -> Vec<(String, Address, Duration)> {
+        let all =
+            [&self.mutating, &self.validating].map(|own| Arc::clone(&own.manifests.read().ignore_poison()));
+        let hooks = all.iter().flat_map(|own| own.iter()).flat_map(|hooks| hooks.iter());
+        hooks.map(|hook| (hook.name.clone(), hook.address.clone(), hook.time)).collect()
+    }
+
     pub(super) fn validates_anything(&self, cluster: &dyn Cluster) -> bool {
         !self.validating.manifests.read().ignore_poison().is_empty()
             || !self.validating.stored.get(cluster).is_ok_and(|all| all.is_empty())
@@ -186,7 +193,7 @@ impl Webhooks {
         }
         let answer = self.ask(hook, versioned, &new_uid()?, mutating).await;
         attributes.check_effort()?;
-        let has_failed = answer.is_err();
+        let failure = answer.as_ref().err().map(|failure| (failure.code, failure.why.clone()));
         let result = match answer {
             Ok(verdict) => {
                 verdict.warnings.iter().for_each(|warning| attributes.notes.warn(warning));
@@ -196,14 +203,19 @@ impl Webhooks {
                     .for_each(|(key, value)| attributes.notes.annotate(&format!("{name}/{key}"), value));
                 if verdict.allowed { Ok(verdict.patch) } else { Err(denial(name, &verdict.status)) }
             }
-            Err(why) if hook.fails_open => {
+            Err(Unanswered { why, .. }) if hook.fails_open => {
                 log!(Warn, "ignoring the failure of a webhook", "webhook" => name, "error" => why);
                 Ok(None)
             }
-            Err(why) => Err(Status::internal(format!("failed calling webhook {name:?}: {why}"))),
+            Err(Unanswered { why, .. }) => {
+                Err(Status::internal(format!("failed calling webhook {name:?}: {why}")))
+            }
         };
-        let code = result.as_ref().map_or_else(|status| status.code, |_| if has_failed { 500 } else { 200 });
-        attributes.observe(StepKind::Webhook(name, code), mutating, result.is_err(), begun);
+        let (code, failure) = match &failure {
+            Some((code, why)) => (*code, Some(why.as_str())),
+            None => (result.as_ref().map_or_else(|status| status.code, |_| 200), None),
+        };
+        attributes.observe(StepKind::Webhook { name, code, failure }, mutating, result.is_err(), begun);
         result
     }
 
@@ -213,21 +225,21 @@ impl Webhooks {
         versioned: &Versioned<'_>,
         uid: &str,
         mutating: bool,
-    ) -> std::result::Result<Verdict, String> {
+    ) -> std::result::Result<Verdict, Unanswered> {
         let failed = |why: &str| format!("failed to call webhook: {why}");
         let review = hook.review.ok_or_else(|| failed("it supports no known version of AdmissionReview"))?;
         let question = question(versioned, uid, review);
         let attributes = versioned.attributes();
         let text = self.outbound.post(attributes.cluster, &hook.address, question, hook.time).await;
-        let text = text.map_err(|why| failed(&why))?;
+        let text = text.map_err(|Unanswered { code, why }| Unanswered { code, why: failed(&why) })?;
         if text.len() > SHORT_ANSWER_MAX
             && let Err(status) = attributes.spend_all()
         {
             hook.needs_worker.store(true, Relaxed);
-            return Err(status.message);
+            return Err(status.message.into());
         }
         verdict(&outbound::parse_response(&text).map_err(|why| failed(&why))?, uid, review, mutating)
-            .map_err(|why| format!("received invalid webhook response: {why}"))
+            .map_err(|why| format!("received invalid webhook response: {why}").into())
     }
 }
 

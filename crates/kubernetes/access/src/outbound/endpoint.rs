@@ -87,6 +87,10 @@ impl Endpoint {
             .map_err(|why| FileError::new(path, why))
     }
 
+    pub(super) async fn rehearse(&self) -> Result<(), String> {
+        self.client.rehearse(std::slice::from_ref(&self.socket), TIMEOUT).await
+    }
+
     /// Reads a public document, and follows redirects. All URLs must use HTTPS.
     pub(crate) async fn document(
         url: &str,

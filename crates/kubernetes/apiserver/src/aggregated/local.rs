@@ -28,6 +28,16 @@ pub(crate) fn built_in(served: &Catalog) -> impl Iterator<Item = Value> {
     })
 }
 
+/// The priorities of a local group and of its version.
+pub(crate) fn priorities(group: &str, version: &str) -> [i64; 2] {
+    match rows(PRIORITIES).find(|row| row.get(0).split_once('.') == Some((version, group))) {
+        Some(row) => [1, 2].map(|column| row.get(column).parse().unwrap_or_default()),
+        // This group has no `APIService`, and comes first.
+        None if group == GROUP => [i64::MAX; 2],
+        None => CUSTOM_PRIORITIES.map(i64::from),
+    }
+}
+
 /// The `APIService` of a version that CRDs define.
 pub(crate) fn custom(group: &str, version: &str) -> Value {
     object(group, version, CUSTOM_PRIORITIES, "true")

@@ -1,4 +1,4 @@
-//! Looks for unreadable objects and for a lack of memory, and decides whether a new server may become ready.
+//! Looks for unreadable objects, failing webhooks and a lack of memory, and decides whether a new server may become ready.
 
 use std::{sync::Arc, time::Duration};
 
@@ -41,6 +41,9 @@ pub(crate) fn inspect(engine: &Engine) {
     cases.sort();
     cases.dedup();
     engine.findings.set(findings::UNREADABLE, cases);
+
+    engine.findings.set(findings::WEBHOOK, engine.cluster.failing_webhooks.cases());
+    engine.cluster.conversions.forget_outdated(&engine.store);
 
     let is_tight = engine.memory.limits.stored.is_some_and(|budget| stored::is_tight(&engine.store, budget));
     let what =

@@ -1,7 +1,8 @@
 //! Conversion of custom resources with several versions.
 //!
 //! An object stays in the version in which it was stored. A request for another version converts it, with the
-//! conversion webhook if the definition has one. If the webhook fails, only such requests fail.
+//! conversion webhook if the definition has one. If the webhook fails, only such requests fail. Reads from the cache
+//! ask it once for each state of an object.
 
 use std::{borrow::Cow, time::Duration};
 
@@ -14,11 +15,12 @@ use kube_model::{
     status::Cause,
     webhook::Converter,
 };
-use kube_storage::{Object, raw};
+use kube_storage::{Entry, raw};
 
 use super::ClusterView;
+use crate::tag::tag_of;
 use kube_model::{
-    catalog::{Catalog, Resource, Schema, api_version},
+    catalog::{Catalog, Resource, Schema, api_version, split_api_version},
     codec,
     conversion::convert,
     object::{at, copy, remove, set, text},
@@ -60,8 +62,12 @@ async fn ask(
         ),
     };
     let converted = answer.and_then(|answer| read(converter, answer, &uid, objects, wanted));
+    let first = objects.first().copied().unwrap_or(&Value::Null);
+    if cluster.outbound.is_some() {
+        let name = format!("that converts {}.{}", text(first, "kind"), split_api_version(wanted).0);
+        cluster.failing_webhooks.observe(&name, converted.as_ref().err().map(String::as_str));
+    }
     converted.map_err(|why| {
-        let first = objects.first().copied().unwrap_or(&Value::Null);
         let message = format!(
             "conversion webhook for {}, Kind={} failed: {why}",
             text(first, "apiVersion"),
@@ -184,19 +190,22 @@ pub(crate) async fn convert_all(
             let converted = ask(converter, cluster, &given, &wanted).await?;
             part.iter_mut().zip(converted).for_each(|(object, converted)| **object = converted);
         }
-        for object in part.iter_mut() {
-            let before = text(object, "apiVersion").to_owned();
-            convert(&resource.kind, &before, &wanted, object);
-            set(object, "apiVersion", wanted.as_str());
-            if let Schema::Custom(schema) = &resource.schema
-                && !schema.only_validates
-            {
-                // An object has only the defaults of the version in which it was written or stored.
-                custom::prune(&schema.root, object);
-            }
-        }
+        part.iter_mut().for_each(|object| finish(resource, &wanted, object));
     }
     Ok(())
+}
+
+/// The part of a conversion that needs no webhook.
+fn finish(resource: &Resource, wanted: &str, object: &mut Value) {
+    let before = text(object, "apiVersion").to_owned();
+    convert(&resource.kind, &before, wanted, object);
+    set(object, "apiVersion", wanted);
+    if let Schema::Custom(schema) = &resource.schema
+        && !schema.only_validates
+    {
+        // An object has only the defaults of the version in which it was written or stored.
+        custom::prune(&schema.root, object);
+    }
 }
 
 /// Converts the object to its storage version. This may call a conversion webhook.
@@ -216,19 +225,54 @@ pub(crate) async fn stored<'v>(
     Ok(converted.into_iter().next().map_or(Cow::Borrowed(object), Cow::Owned))
 }
 
-/// Decodes stored objects, and converts them to the version of a resource.
+/// Decodes a batch of stored objects, and converts them to the version of a resource. The webhook gets only those whose
+/// conversion is not kept.
 ///
 /// # Errors
 /// When an object cannot be decoded, or the webhook fails.
 pub(crate) async fn load(
     cluster: &ClusterView,
     resource: &Resource,
-    stored: &[&Object],
+    stored: &[&Entry],
 ) -> Result<Vec<Value>> {
-    let load = |object: &&Object| codec::load(resource, raw(object));
-    let mut objects = stored.iter().map(load).collect::<Result<Vec<_>>>()?;
-    convert_all(cluster, resource, &mut objects).await?;
+    let mut objects =
+        stored.iter().map(|entry| codec::load(resource, raw(entry))).collect::<Result<Vec<_>>>()?;
+    convert_stored(cluster, resource, stored, &mut objects).await?;
     Ok(objects)
+}
+
+/// Like [`load`], for objects that are decoded already.
+pub(crate) async fn convert_stored(
+    cluster: &ClusterView,
+    resource: &Resource,
+    stored: &[&Entry],
+    objects: &mut [Value],
+) -> Result<()> {
+    let Some(converter) = &resource.converter else { return convert_all(cluster, resource, objects).await };
+    let wanted = resource.api_version();
+    let mut webhook = None;
+    let mut unknown = Vec::new();
+    for (entry, object) in stored.iter().zip(objects).filter(|(_, own)| text(own, "apiVersion") != wanted) {
+        let webhook = webhook.get_or_insert_with(|| tag_of(format!("{converter:?}").as_bytes()));
+        let question = tag_of(&[webhook.as_bytes(), &object.to_vec()].concat());
+        match cluster.conversions.get(entry, &wanted, &question) {
+            Some(answer) => {
+                *object = answer;
+                finish(resource, &wanted, object);
+            }
+            None => unknown.push((entry, question, object)),
+        }
+    }
+    if !unknown.is_empty() {
+        let given: Vec<&Value> = unknown.iter().map(|(_, _, object)| &**object).collect();
+        let answers = ask(converter, cluster, &given, &wanted).await?;
+        for ((entry, question, object), answer) in unknown.into_iter().zip(answers) {
+            cluster.conversions.keep(entry, &wanted, question, &answer);
+            *object = answer;
+            finish(resource, &wanted, object);
+        }
+    }
+    Ok(())
 }
 
 /// Whether the objects of a resource are still stored and converted in the same way. A resource that is no longer

@@ -1,25 +1,50 @@
-//! Adds the groups of aggregated servers to the discovery documents.
+//! Adds the groups of aggregated servers to the discovery documents, and orders all groups. kubectl takes a resource's
+//! name from the first group that has it.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use kube_json::{Value, json};
 use kube_model::{
     api::apiregistration_v1::APIService,
+    catalog::by_age,
     object::{list, text},
     view::View,
 };
 
-use crate::aggregated::{Aggregated, Remote};
+use crate::aggregated::{Aggregated, Remote, local};
 
-/// Calls `add` with the group and version of each remote, highest priority first.
+/// Calls `add` with the group and version of each remote.
 fn each(aggregated: &Aggregated, mut add: impl FnMut(&str, &str, &Remote)) {
-    let all = aggregated.all();
-    let mut sorted: Vec<_> = all.iter().collect();
-    sorted.sort_by_key(|(_, remote)| {
-        let spec = APIService::of(&remote.object).spec();
-        Reverse((spec.group_priority_minimum().get(), spec.version_priority().get()))
+    aggregated.all().iter().for_each(|((group, version), remote)| add(group, version, remote));
+}
+
+/// Sorts groups and their versions by priority. A group has its name at `path`. `tie` orders groups of equal priority, by
+/// their name and a version with that priority.
+fn sort(aggregated: &Aggregated, groups: &mut Value, path: &str, tie: fn(&str, &str) -> String) {
+    let remotes = aggregated.all();
+    let priorities = |group: &str, entry: &Value| {
+        let version = text(entry, "version");
+        match remotes.get(&(group.to_owned(), version.to_owned())) {
+            Some(remote) => {
+                let spec = APIService::of(&remote.object).spec();
+                [spec.group_priority_minimum().get(), spec.version_priority().get()]
+            }
+            None => local::priorities(group, version),
+        }
+    };
+    let Some(groups) = groups.as_array_mut() else { return };
+    for group in groups.iter_mut() {
+        let name = text(group, path).to_owned();
+        if let Some(versions) = group["versions"].as_array_mut() {
+            versions.sort_by(|a, b| by_age(text(a, "version"), text(b, "version")));
+            versions.sort_by_cached_key(|version| Reverse(priorities(&name, version)[1]));
+        }
+    }
+    groups.sort_by_cached_key(|group| {
+        let name = text(group, path);
+        let rank = |own: &Value| (Reverse(priorities(name, own)[0]), tie(name, text(own, "version")));
+        list(group, "versions").iter().map(rank).min()
     });
-    sorted.into_iter().for_each(|((group, version), remote)| add(group, version, remote));
 }
 
 /// Finds the list element that has the value `wanted` at `path`, and appends one if there is none.
@@ -39,8 +64,11 @@ pub(crate) fn add_groups(aggregated: &Aggregated, document: &mut Value) {
         let entry = element(&mut document["groups"], "name", group);
         element(&mut entry["versions"], "version", version)["groupVersion"] =
             format!("{group}/{version}").into();
-        entry["preferredVersion"] = entry["versions"][0].clone();
     });
+    sort(aggregated, &mut document["groups"], "name", |group, version| format!("{version}.{group}"));
+    for entry in document["groups"].as_array_mut().into_iter().flatten() {
+        entry["preferredVersion"] = entry["versions"][0].clone();
+    }
 }
 
 /// Adds the remotes' resources to the aggregated form of `/apis`. A version with no discovery response is marked stale,
@@ -52,13 +80,14 @@ pub(crate) fn add_resources(aggregated: &Aggregated, document: &mut Value) {
             "version",
             version,
         );
-        *entry = match remote.documents() {
-            Some(known) => {
-                json!({"version": version, "freshness": "Current", "resources": resources(group, version, &known.resources)})
-            }
-            None => json!({"version": version, "freshness": "Stale"}),
-        };
+        let resources = remote.documents().and_then(|known| serde_json::from_slice(&known.resources).ok());
+        *entry =
+            json!({"version": version, "freshness": if resources.is_some() { "Current" } else { "Stale" }});
+        if let Some(resources) = resources {
+            entry["resources"] = resources;
+        }
     });
+    sort(aggregated, &mut document["items"], "metadata.name", |group, _| group.to_owned());
 }
 
 /// For `/openapi/v3`.
@@ -72,25 +101,36 @@ pub(crate) fn add_schemas(aggregated: &Aggregated, index: &mut Value) {
     });
 }
 
-/// Converts an `APIResourceList`.
-fn resources(group: &str, version: &str, document: &Value) -> Value {
-    let mut all = json!([]);
-    for own in list(document, "resources") {
-        let or =
-            |field: &str, default| Some(text(own, field)).filter(|text| !text.is_empty()).unwrap_or(default);
-        let kind = json!({"group": or("group", group), "version": or("version", version), "kind": text(own, "kind")});
+/// Converts an `APIResourceList`. A subresource may lack its resource, as each metric of prometheus-adapter does.
+pub(crate) fn resources(document: &Value) -> Value {
+    let (parts, wholes): (Vec<_>, Vec<_>) =
+        list(document, "resources").iter().partition(|own| text(own, "name").contains('/'));
+    let verbs = |own: &Value| if own["verbs"].is_array() { own["verbs"].clone() } else { Value::Null };
+    let mut all: Vec<(Value, Vec<Value>)> = Vec::new();
+    let mut places = BTreeMap::new();
+    for own in wholes.into_iter().chain(parts) {
+        let kind = |own: &Value| json!({"group": text(own, "group"), "version": text(own, "version"), "kind": text(own, "kind")});
         let (plural, part) = text(own, "name").split_once('/').unwrap_or((text(own, "name"), ""));
-        let mut entry = element(&mut all, "resource", plural);
-        entry["scope"] = if own["namespaced"] == true { "Namespaced" } else { "Cluster" }.into();
-        if part.is_empty() {
-            entry["singularResource"] = text(own, "singularName").into();
-            for field in ["shortNames", "categories"].into_iter().filter(|field| own[field].is_array()) {
-                entry[field] = own[field].clone();
+        let place = *places.entry(plural).or_insert_with(|| {
+            let scope = if own["namespaced"] == true { "Namespaced" } else { "Cluster" };
+            let whole = if part.is_empty() { own } else { &Value::Null };
+            let mut entry = json!({"resource": plural, "scope": scope, "responseKind": kind(whole),
+                "singularResource": text(whole, "singularName"), "verbs": verbs(whole)});
+            for field in ["shortNames", "categories"].into_iter().filter(|field| whole[field].is_array()) {
+                entry[field] = whole[field].clone();
             }
-        } else {
-            entry = element(&mut entry["subresources"], "subresource", part);
+            all.push((entry, Vec::new()));
+            all.len() - 1
+        });
+        if !part.is_empty() {
+            all[place].1.push(json!({"subresource": part, "responseKind": kind(own), "verbs": verbs(own)}));
         }
-        (entry["responseKind"], entry["verbs"]) = (kind, list(own, "verbs").into());
     }
-    all
+    let join = |(mut entry, parts): (Value, Vec<Value>)| {
+        if !parts.is_empty() {
+            entry["subresources"] = parts.into();
+        }
+        entry
+    };
+    all.into_iter().map(join).collect()
 }

@@ -40,7 +40,15 @@ pub(crate) enum Listed {
 
 /// The object that the request names, in a state that `resourceVersion` allows.
 pub(crate) async fn get(call: &Call<'_>) -> Result<Value> {
-    call.load_converted(&get_stored(call).await?).await
+    let entry = get_stored(call).await?;
+    // As in Kubernetes, a read that bypasses the cache asks the conversion webhook again.
+    if state_of(call.query)? == At::Latest {
+        return call.load_converted(&entry).await;
+    }
+    let mut object = call.load_charged(&entry)?;
+    let objects = std::slice::from_mut(&mut object);
+    converters::convert_stored(&call.engine.cluster, call.resource, &[&entry], objects).await?;
+    Ok(object)
 }
 
 /// Like [`get`], in its stored form.
@@ -234,7 +242,8 @@ pub(super) async fn selected<'o>(
         // A selector refers to the fields of the requested version, so objects are converted first.
         candidates
             .retain(|object| !selection.knows(object) || selection.matches(resource, object).unwrap_or(true));
-        converted = converters::load(cluster, resource, &candidates).await?;
+        let entries: Vec<&Entry> = candidates.iter().map(|object| &***object).collect();
+        converted = converters::load(cluster, resource, &entries).await?;
     }
     let mut converted = converted.into_iter();
     let mut selected = Vec::new();

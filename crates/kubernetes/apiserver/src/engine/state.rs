@@ -10,7 +10,7 @@ use super::addresses::Addresses;
 use crate::{
     aggregated::Aggregated,
     backend_tls::BackendTls,
-    cluster::ClusterView,
+    cluster::{ClusterView, Conversions},
     findings::Findings,
     flow_control::FlowControl,
     memory::{Limits, Memory},
@@ -74,6 +74,8 @@ impl Engine {
             outbound,
             metrics,
             namespaces: Arc::default(),
+            conversions: Arc::new(Conversions::new(memory.limits.conversions)),
+            failing_webhooks: Arc::default(),
         };
         Engine {
             settings,

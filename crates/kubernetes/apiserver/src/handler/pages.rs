@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crypto::digest::{SHA256, digest};
 use http::{HeaderMap, Method, header, request::Parts};
 use kube_json::{Value, json};
 
@@ -13,6 +12,7 @@ use crate::{
     documents::{Document, Listing},
     engine::Engine,
     media::{self, Form, Media, Offer, View},
+    tag::tag_of,
 };
 use kube_model::{
     catalog::{Catalog, Schema, Version},
@@ -75,6 +75,8 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
     }
     let offer = match words[..] {
         ["metrics"] => {
+            let unstored = engine.access.admission.manifest_webhooks().into_iter().map(|(name, ..)| name);
+            engine.cluster.metrics.admission.forget_deleted(&engine.cluster, unstored);
             let mut page = engine.cluster.metrics.page(&engine.cluster, &engine.store);
             engine.aggregated.write_metrics(&engine.cluster.metrics, &mut page);
             crate::expiry::write(&engine.settings, &mut page);
@@ -197,11 +199,12 @@ fn schemas(form: Form, headers: &HeaderMap, group: &str, version: &Version) -> R
 /// and with the documents of aggregated servers.
 fn old_schemas(engine: &Engine, catalog: &Arc<Catalog>, headers: &HeaderMap) -> Result<Reply> {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let remotes: Vec<_> = engine.aggregated.all().values().filter_map(|remote| remote.documents()).collect();
-    let foreign: Vec<&v2::Foreign> = remotes.iter().map(|known| &*known.old_schemas.parts).collect();
+    let remotes: Vec<_> =
+        engine.aggregated.all().values().filter_map(|remote| remote.known().old_schemas.clone()).collect();
+    let foreign: Vec<&v2::Foreign> = remotes.iter().map(|known| &known.parts).collect();
     let mut tags = vec![kept(engine, catalog, Listing::Schemas)?.tag];
-    tags.extend(remotes.iter().map(|known| known.old_schemas.tag.clone()));
-    let tag = golang::hex(digest(&SHA256, tags.join(" ").as_bytes()).as_ref());
+    tags.extend(remotes.iter().map(|known| known.tag.clone()));
+    let tag = tag_of(tags.join(" ").as_bytes());
     if v2::wants_protobuf(accept) {
         Reply::tagged(headers, &format!("{tag}-protobuf"), || {
             Ok(Reply::new(200, v2::PROTOBUF, v2::encoded(catalog, &foreign)))

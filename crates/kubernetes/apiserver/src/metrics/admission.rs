@@ -8,6 +8,8 @@ use telemetry::{Counter, Declared, Histogram, OTHER};
 
 /// Users name their webhooks.
 const OPEN: &[&str] = &["name"];
+/// Webhooks choose their codes. As in Kubernetes, higher ones share a series.
+const CODE_MAX: u16 = 600;
 const STEP_TIMES: &[f64] = &[0.005, 0.025, 0.1, 0.5, 1.0, 2.5];
 const WEBHOOK_TIMES: &[f64] = &[0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10.0, 25.0];
 
@@ -17,6 +19,8 @@ pub(crate) struct Admission {
     plugins: Declared<Histogram>,
     webhook_times: Declared<Histogram>,
     webhook_calls: Declared<Counter>,
+    rejections: Declared<Counter>,
+    ignored_failures: Declared<Counter>,
 }
 
 impl Admission {
@@ -46,6 +50,16 @@ impl Admission {
                 LABELS,
                 "Calls of webhooks.",
             ),
+            rejections: Declared::counter(
+                "apiserver_admission_webhook_rejection_count",
+                &["error_type", "name", "operation", "rejection_code", "type"],
+                "Requests that were refused by a webhook, or because it failed.",
+            ),
+            ignored_failures: Declared::counter(
+                "apiserver_admission_webhook_fail_open_count",
+                &["name", "type"],
+                "Requests that were admitted although a webhook failed.",
+            ),
         }
     }
 
@@ -57,20 +71,27 @@ impl Admission {
         match step.kind {
             StepKind::Phase => self.phases.with(&[operation, rejected, phase]).observe(seconds),
             StepKind::Plugin(name) => self.plugins.with(&[name, operation, rejected, phase]).observe(seconds),
-            StepKind::Webhook(name, code) => {
+            StepKind::Webhook { name, code, failure } => {
                 let phase = if step.mutating { "admit" } else { "validating" };
                 self.webhook_times.with_open(&[name, operation, rejected, phase], OPEN).observe(seconds);
                 self.webhook_calls
                     .with_open(&[&code.to_string(), name, operation, rejected, phase], OPEN)
                     .inc();
+                if step.rejected {
+                    let error = if failure.is_some() { "calling_webhook_error" } else { "no_error" };
+                    let code = code.min(CODE_MAX).to_string();
+                    self.rejections.with_open(&[error, name, operation, &code, phase], OPEN).inc();
+                } else if failure.is_some() {
+                    self.ignored_failures.with_open(&[name, phase], OPEN).inc();
+                }
             }
         }
     }
 
-    /// Removes the series of webhooks that no configuration has any more.
-    pub(super) fn forget_deleted(&self, cluster: &dyn Cluster) {
+    /// Removes the series of webhooks that no configuration has any more. `others` are those that are not stored.
+    pub(crate) fn forget_deleted(&self, cluster: &dyn Cluster, others: impl Iterator<Item = String>) {
         let catalog = cluster.catalog();
-        let mut names = BTreeSet::from([OTHER.to_owned()]);
+        let mut names = BTreeSet::from_iter(others.chain([OTHER.to_owned()]));
         for plural in ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"] {
             let Some(resource) = catalog.resource("admissionregistration.k8s.io", "v1", plural) else {
                 return;
@@ -84,11 +105,15 @@ impl Admission {
             }
         }
         self.webhook_times.retain(["name"], |[name]| names.contains(name));
-        self.webhook_calls.retain(["name"], |[name]| names.contains(name));
+        self.counters().iter().for_each(|metric| metric.retain(["name"], |[name]| names.contains(name)));
+    }
+
+    fn counters(&self) -> [&Declared<Counter>; 3] {
+        [&self.webhook_calls, &self.rejections, &self.ignored_failures]
     }
 
     pub(super) fn write(&self, page: &mut String) {
         [&self.phases, &self.plugins, &self.webhook_times].iter().for_each(|metric| metric.write(page));
-        self.webhook_calls.write(page);
+        self.counters().iter().for_each(|metric| metric.write(page));
     }
 }

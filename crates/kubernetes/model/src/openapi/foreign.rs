@@ -15,11 +15,12 @@ pub struct Foreign {
 }
 
 impl Foreign {
-    /// Takes the paths below `prefix` from a document. A server cannot describe another group than its own.
+    /// Takes the paths of a version from a document. A definition loses its claims to the kinds of other groups.
     ///
     /// # Errors
     /// Names a reference that leads nowhere. With one such reference, kubectl would refuse the schemas of all kinds.
-    pub fn of(document: &Value, prefix: &str) -> Result<Foreign, String> {
+    pub fn of(document: &Value, group: &str, version: &str) -> Result<Foreign, String> {
+        let prefix = format!("/apis/{group}/{version}/");
         let mut shared = BTreeMap::new();
         for (name, parameter) in document["parameters"].as_object().into_iter().flatten() {
             let mut short = parameter.clone();
@@ -31,7 +32,7 @@ impl Foreign {
         let mut foreign = Foreign::default();
         let mut wanted = Vec::new();
         let paths = document["paths"].as_object().into_iter().flatten();
-        for (path, item) in paths.filter(|(path, _)| path.as_str().starts_with(prefix)) {
+        for (path, item) in paths.filter(|(path, _)| path.as_str().starts_with(&prefix)) {
             let mut item = item.clone();
             inline(&mut item, &shared);
             references(&item, &mut wanted);
@@ -45,7 +46,12 @@ impl Foreign {
             };
             if !foreign.definitions.contains_key(name) {
                 references(schema, &mut wanted);
-                foreign.definitions.insert(name.to_owned(), schema.clone());
+                let mut schema = schema.clone();
+                if let Some(kinds) = schema.get_mut("x-kubernetes-group-version-kind") {
+                    let own = kinds.as_array().into_iter().flatten().filter(|kind| kind["group"] == group);
+                    *kinds = own.cloned().collect();
+                }
+                foreign.definitions.insert(name.to_owned(), schema);
             }
         }
         Ok(foreign)

@@ -65,7 +65,7 @@ fn version_2_takes_only_its_own_group_from_an_aggregated_server() {
             (META): {"type": "string"},
         },
     });
-    let of = |remote: &Value| v2::Foreign::of(remote, "/apis/remote.example/v1/");
+    let of = |remote: &Value| v2::Foreign::of(remote, "remote.example", "v1");
     let foreign = of(&remote).unwrap();
     let catalog = Catalog::built_in();
     let text = v2::document(&catalog, &[&foreign, &foreign]);
@@ -79,6 +79,9 @@ fn version_2_takes_only_its_own_group_from_an_aggregated_server() {
         assert_eq!([THINGS, "/others", "#/parameters/"].map(|part| form.matches(part).count()), [1, 0, 0]);
     }
 
+    const KINDS: &str = "x-kubernetes-group-version-kind";
+    remote["definitions"]["Thing"][KINDS] = json!([{"group": "apps"}, {"group": "remote.example"}]);
+    assert_eq!(of(&remote).unwrap().definitions["Thing"][KINDS], json!([{"group": "remote.example"}]));
     for lost in [to("Lost"), json!({"$ref": "https://elsewhere.test/a"})] {
         remote["definitions"]["Thing"]["properties"]["lost"] = lost;
         assert!(of(&remote).unwrap_err().contains("cannot be resolved"));
