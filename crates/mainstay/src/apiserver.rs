@@ -59,11 +59,11 @@ pub fn run(mut settings: Settings) -> Result<()> {
     Ok(())
 }
 
-/// Prints what would not work with these settings. `unused` has the flags without effect.
+/// Prints what would not work with these settings. `flags` has all that were given, with their values.
 ///
 /// # Errors
 /// Fails if there is any such thing.
-pub fn check(mut settings: Settings, unused: &[(String, String)]) -> Result<()> {
+pub fn check(mut settings: Settings, flags: &[(String, String)]) -> Result<()> {
     if let Some(dir) = &settings.data_dir {
         let socket = std::path::absolute(dir.join("kubernetes/store.sock"))?;
         let socket = shell_path(&socket);
@@ -73,7 +73,7 @@ pub fn check(mut settings: Settings, unused: &[(String, String)]) -> Result<()> 
     }
     complete(&mut settings)?;
     let scratch = new_dir(&std::env::temp_dir(), "apiserver")?;
-    let report = apiserver::check(settings, unused, &scratch);
+    let report = apiserver::check(settings, flags, &scratch);
     // A leftover temporary directory is harmless.
     let _ = std::fs::remove_dir_all(scratch);
     let report = report?;
@@ -89,6 +89,7 @@ fn complete(settings: &mut Settings) -> Result<()> {
     let variable = |name: &str| std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned();
     settings.apply_environment(variable).map_err(anyhow::Error::msg)?;
     settings.select_release().map_err(anyhow::Error::msg)?;
+    settings.select_address(config::source_address);
     settings.memory_limit = memory_limit();
     Ok(())
 }

@@ -11,7 +11,13 @@ mod release;
 mod serving;
 mod words;
 
-use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+    time::Duration,
+};
 
 use golang::{duration, parse_bool};
 pub use kube_access::authorization::Mode as Authorization;
@@ -35,6 +41,7 @@ use crate::{
     runtime_config::RuntimeConfig,
 };
 use kube_model::tables::rows;
+use telemetry::log;
 
 /// The environment variable that turns the controllers on or off. It is not a flag, because envtest sets the
 /// command line itself.
@@ -165,6 +172,8 @@ pub struct Settings {
     pub is_verbose: bool,
     /// `--request-timeout`.
     pub request_timeout: Duration,
+    /// `--rehearse`.
+    pub rehearses: bool,
     /// Flags that were specified but have no effect.
     pub ignored: Vec<String>,
 }
@@ -183,7 +192,7 @@ pub struct ProxyVariables {
 pub enum Command {
     /// Serve.
     Serve(Box<Settings>),
-    /// Say what would not work. The list has the flags that have no effect or are refused, each with its last value.
+    /// Say what would not work. The list has all flags, once for each value of those that work, and with the last of the others.
     Check(Box<Settings>, Vec<(String, String)>),
     /// Print this help text.
     Help(String),
@@ -210,9 +219,9 @@ impl Settings {
         if flags.get(words::VERSION) {
             return Ok(Command::Version);
         }
-        let mut given = BTreeMap::new();
+        let mut given: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let mut ignored = Vec::new();
-        let mut unused = Vec::new();
+        let mut checked = Vec::new();
         let is_check = flags.get(words::CHECK);
         for row in rows(FLAGS) {
             let name = row.get(0);
@@ -220,7 +229,7 @@ impl Settings {
             match row.get(2) {
                 "works" => given.extend([(name.to_owned(), entry.given.clone())]),
                 _ if is_check => {
-                    unused.push((name.to_owned(), entry.given.last().cloned().unwrap_or_default()));
+                    checked.push((name.to_owned(), entry.given.last().cloned().unwrap_or_default()));
                 }
                 "refused" if entry.given.iter().any(|value| !value.is_empty()) => {
                     return Err(format!(
@@ -230,9 +239,17 @@ impl Settings {
                 _ => ignored.push(name.to_owned()),
             }
         }
+        // A check stands for a takeover, which runs under the name kube-apiserver.
+        let program = if is_check { Program::Kubernetes } else { program };
+        let values =
+            given.iter().flat_map(|(name, values)| values.iter().map(|value| (name.clone(), value.clone())));
+        checked.extend(values);
         let settings = Given(given).settings(program, ignored)?;
+        if settings.rehearses && !is_check {
+            return Err("--rehearse needs --check".to_owned());
+        }
         Ok(if is_check {
-            Command::Check(Box::new(settings), unused)
+            Command::Check(Box::new(settings), checked)
         } else {
             Command::Serve(Box::new(settings))
         })
@@ -273,6 +290,30 @@ impl Settings {
         let variable = std::env::var_os(VERSION_VARIABLE).unwrap_or_default();
         self.release.is_named |= !variable.to_string_lossy().trim().is_empty();
         self.release.release(&variable.to_string_lossy(), &mut self.ignored)?.select()
+    }
+
+    /// Gives `--advertise-address` the default of kube-apiserver, under that name: the bound address, or that of the default
+    /// route. `source_address` looks up the route to an address. A server on loopback advertises nothing.
+    pub fn select_address(&mut self, source_address: impl Fn(SocketAddr) -> io::Result<IpAddr>) {
+        if self.program == Program::Mainstay
+            || self.advertise_address.is_some_and(|own| !own.is_unspecified())
+        {
+            return;
+        }
+        // These are reserved for documentation, so only a default route leads to them. Endpoints have their service's family.
+        let anywhere: IpAddr = match self.addresses.first() {
+            IpAddr::V4(_) => [192, 0, 2, 1].into(),
+            IpAddr::V6(_) => [0x2001, 0xdb8, 0, 0, 0, 0, 0, 1].into(),
+        };
+        let bound = Some(self.bind_address).filter(|own| !own.is_unspecified());
+        let address = bound.or_else(|| source_address((anywhere, 9).into()).ok());
+        self.advertise_address = address.filter(|own| !own.is_loopback());
+        if address.is_none() && self.serving.writes_endpoints {
+            log!(
+                Warn,
+                "there is no default route, so pods will not find this server: set --advertise-address"
+            );
+        }
     }
 
     /// Applies the environment variables, which `variable` returns by name. An empty value changes nothing.
@@ -316,6 +357,7 @@ impl Given {
             etcd_prefix: format!("/{}", self.text("etcd-prefix", "/registry").trim_matches('/')),
             bind_address: self.parsed("bind-address", address, "an IP address")?,
             advertise_address: if self.0.contains_key("advertise-address") { Some(self.parsed("advertise-address", "", "an IP address")?) } else { None },
+            rehearses: self.switch("rehearse", false)?,
             port: self.parsed("secure-port", "6443", "a port between 0 and 65535")?,
             cert_dir: self.path("cert-dir"),
             identity: self.pair("tls-cert-file", "tls-private-key-file")?,
@@ -468,7 +510,7 @@ fn is_of_store(flag: &str) -> bool {
 /// Whether kube-apiserver lacks a flag.
 fn is_own(flag: &str) -> bool {
     is_of_store(flag)
-        || ["check", "data-dir", "kubernetes-version", "quota-backend-bytes", "write-kubeconfig"]
+        || ["check", "data-dir", "kubernetes-version", "quota-backend-bytes", "rehearse", "write-kubeconfig"]
             .contains(&flag)
 }
 

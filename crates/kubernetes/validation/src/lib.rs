@@ -18,3 +18,4 @@ mod x509;
 
 pub use strategy::{Context, Options, Rules};
 pub use write::Write;
+pub use x509::weak_key;

@@ -43,6 +43,17 @@ pub(crate) fn blocks(text: &[u8]) -> Vec<Pem> {
     blocks
 }
 
+/// Describes the first key in a bundle of certificates that Go accepts for TLS, and that we refuse as too weak.
+pub fn weak_key(bundle: &[u8]) -> Option<String> {
+    blocks(bundle).iter().find_map(|block| {
+        match Certificate::parse(block.contents()).ok()?.public_key.algorithm {
+            Algorithm::Rsa { bits: bits @ ..2048 } => Some(format!("an RSA key of {bits} bits")),
+            Algorithm::Ecdsa(Curve::P224) => Some("a key on P-224".to_owned()),
+            _ => None,
+        }
+    })
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Curve {
     P224,

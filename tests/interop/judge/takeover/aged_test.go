@@ -115,7 +115,7 @@ func TestCheck(t *testing.T) {
 	check := func(code int, part string, flags ...string) {
 		t.Helper()
 		before := s.revision()
-		words := ours("--check", "--etcd-servers="+s.URL, "--service-cluster-ip-range=10.0.0.0/16", "--cert-dir="+directory)
+		words := ours("--check", "--etcd-servers="+s.URL, "--service-cluster-ip-range=10.0.0.0/16", "--advertise-address=192.0.2.1", "--cert-dir="+directory)
 		command := exec.Command(words[0], slices.Concat(words[1:], flags)...)
 		output, _ := command.CombinedOutput()
 		if command.ProcessState.ExitCode() != code || !regexp.MustCompile("(?s)"+part).Match(output) {

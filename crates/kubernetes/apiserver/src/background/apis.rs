@@ -20,7 +20,7 @@ use kube_model::{
 };
 use kube_validation::definitions;
 
-pub(super) const DEFINITIONS: (&str, &str) = ("apiextensions.k8s.io", "customresourcedefinitions");
+pub(crate) const DEFINITIONS: (&str, &str) = ("apiextensions.k8s.io", "customresourcedefinitions");
 pub(super) const SERVICES: (&str, &str) = ("apiregistration.k8s.io", "apiservices");
 
 /// `changed` is the revision of the last change to a CRD or an API service. Returns when its sender is dropped.

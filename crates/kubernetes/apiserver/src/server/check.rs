@@ -1,7 +1,9 @@
 //! `--check`: says what would not work if this server took the place of a kube-apiserver. It opens what a start opens,
 //! and writes neither to the store nor to the files that the flags name.
 
+mod calls;
 mod cluster;
+mod differences;
 mod flags;
 mod objects;
 mod report;
@@ -15,19 +17,21 @@ pub use self::report::Report;
 use super::{STACK_BYTES, StartError, access, identity, listen, open_engine, reload, unusable_listener};
 use crate::{backend_tls::BackendTls, background::apis, encryption::Encryption, settings::Settings};
 
-/// `unused` is the list of [`crate::Command::Check`]. `scratch` is an empty directory for the keys that a start would make.
+/// `given` is the list of [`crate::Command::Check`]. `scratch` is an empty directory for the keys that a start would make.
 ///
 /// # Errors
 /// When no thread can be started. Everything else is in the report.
-pub fn check(mut settings: Settings, unused: &[(String, String)], scratch: &Path) -> io::Result<Report> {
+pub fn check(mut settings: Settings, given: &[(String, String)], scratch: &Path) -> io::Result<Report> {
     let mut report = Report::default();
-    flags::check(&settings, unused, &mut report);
+    flags::check(&settings, given, &mut report);
+    let given = given.to_vec();
     settings.cert_dir = Some(scratch.to_owned());
-    settings.audit.log = settings.audit.log.map(|_| scratch.join("audit.log"));
+    settings.audit.log =
+        settings.audit.log.map(|path| if path.as_os_str() == "-" { path } else { scratch.join("audit.log") });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let work = move || {
-        if let Err(error) =
-            open_files(&settings).and_then(|files| runtime.block_on(read_store(settings, files, &mut report)))
+        if let Err(error) = open_files(&settings)
+            .and_then(|files| runtime.block_on(read_store(settings, &given, files, &mut report)))
         {
             report.problem(
                 format!("the server would not start, so no object was read: {error}"),
@@ -56,7 +60,12 @@ fn open_files(settings: &Settings) -> Result<Files, StartError> {
     Ok((access, BackendTls::read(settings).map_err(StartError::File)?, encryption))
 }
 
-async fn read_store(settings: Settings, files: Files, report: &mut Report) -> Result<(), StartError> {
+async fn read_store(
+    settings: Settings,
+    given: &[(String, String)],
+    files: Files,
+    report: &mut Report,
+) -> Result<(), StartError> {
     let (access, backends, encryption) = files;
     let endpoints = settings.endpoints(&settings.etcd_servers);
     let opened = open_engine(settings, &endpoints, access, backends, encryption, String::new()).await;
@@ -71,5 +80,7 @@ async fn read_store(settings: Settings, files: Files, report: &mut Report) -> Re
     apis::refresh(&engine);
     cluster::check(&engine, report).await;
     objects::check(&engine, report);
+    differences::check(&engine, given, report);
+    calls::check(&engine, report).await;
     Ok(())
 }

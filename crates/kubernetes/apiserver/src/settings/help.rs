@@ -16,6 +16,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "secure-port",
             "kubernetes-version",
             "check",
+            "rehearse",
         ],
     ),
     ("Store and backup", &["etcd-", "backup-", "quota-", "event-ttl", "watch-cache"]),

@@ -49,6 +49,48 @@ fn flags_are_spelled_as_for_kube_apiserver() {
 }
 
 #[test]
+fn only_kube_apiserver_advertises_an_address_by_default() {
+    let address = |program, flags: &str| {
+        let mut settings = parse(program, &format!("--data-dir d {flags}")).unwrap();
+        settings.select_address(|to| Ok(if to.is_ipv4() { "10.1.1.1" } else { "fd00::1" }.parse().unwrap()));
+        settings.advertise_address.map(|own| own.to_string()).unwrap_or_default()
+    };
+    for (flags, wanted) in [
+        ("", "10.1.1.1"),
+        ("--advertise-address 0.0.0.0", "10.1.1.1"),
+        ("--bind-address :: --service-cluster-ip-range fd01::/108", "fd00::1"),
+        ("--bind-address 10.2.2.2", "10.2.2.2"),
+        ("--bind-address 10.2.2.2 --advertise-address 10.3.3.3", "10.3.3.3"),
+        ("--bind-address 127.0.0.1", ""),
+    ] {
+        assert_eq!(address(Program::Kubernetes, flags), wanted, "{flags}");
+    }
+    assert_eq!(address(Program::Mainstay, "--bind-address 10.2.2.2"), "");
+}
+
+/// `TestDefaults` in `tests/interop/judge/takeover` compares the file with what kube-apiserver reports.
+#[test]
+fn each_default_of_kube_apiserver_changes_nothing() {
+    // Some flags are read only together with others.
+    let base = "--etcd-servers e:1 --audit-policy-file p --audit-log-path l --audit-webhook-config-file w \
+        --authentication-token-webhook-config-file w --authorization-mode Webhook --authorization-webhook-config-file w \
+        --oidc-issuer-url https://i --oidc-client-id c";
+    let usual = parse(Program::Kubernetes, base).unwrap();
+    let differs = |line: &&str| {
+        let name = line.trim_start_matches('-').split('=').next().unwrap();
+        treatment(name) == Some("works")
+            && parse(Program::Kubernetes, &format!("{base} {line}")) != Ok(usual.clone())
+    };
+    let different: Vec<&str> =
+        include_str!("../../data/kube-apiserver-defaults.txt").lines().filter(differs).collect();
+    // These mean the same as ours, which are resolved later.
+    assert_eq!(
+        different,
+        ["--audit-log-maxsize=0", "--cert-dir=/var/run/kubernetes", "--oidc-signing-algs=RS256"]
+    );
+}
+
+#[test]
 fn the_older_flag_turns_plugins_off_only_if_it_names_none() {
     let is_off = |flag: &str, plugin: &str| {
         parse(Program::Mainstay, &format!("--data-dir d {flag}"))
@@ -105,6 +147,7 @@ fn unsupported_and_invalid_flags_are_refused() {
         ("--data-dir d --strict-transport-security-directives max-age=long", "max-age=SECONDS"),
         ("--data-dir d --endpoint-reconciler-type other", "lease or none"),
         ("--data-dir d --anonymous-auth=maybe", "--anonymous-auth"),
+        ("--data-dir d --rehearse", "needs --check"),
         ("word", "unexpected argument"),
     ] {
         let error = parse(Program::Mainstay, words).unwrap_err();

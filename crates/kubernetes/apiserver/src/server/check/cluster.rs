@@ -49,7 +49,7 @@ pub(super) async fn check(engine: &Engine, report: &mut Report) {
 }
 
 /// The unreadable ones are reported with all other objects.
-fn readable(engine: &Engine, group: &str, plural: &str) -> Vec<Value> {
+pub(super) fn readable(engine: &Engine, group: &str, plural: &str) -> Vec<Value> {
     let catalog = engine.registry.catalog();
     let resource = catalog.resource(group, "v1", plural).into_iter();
     resource.flat_map(|own| engine.cluster.cached_list(own, "", usize::MAX)).flatten().collect()

@@ -3,7 +3,7 @@
 use golang::{duration, parse_bool};
 
 use super::report::Report;
-use crate::settings::{Program, Settings, treatment, why_ignored};
+use crate::settings::{Settings, treatment, why_ignored};
 
 /// The values with which a flag that is not implemented asks for what happens anyway.
 const FULFILLED: [(&str, &str); 15] = [
@@ -25,46 +25,46 @@ const FULFILLED: [(&str, &str); 15] = [
 ];
 /// Flags whose effect is missing, and on which no request depends.
 const HARMLESS: [&str; 3] = ["kubelet-timeout", "logging-format", "vmodule"];
-const REMOVE: &str = "if the cluster can do without it, remove it from the flags";
 
-pub(super) fn check(settings: &Settings, unused: &[(String, String)], report: &mut Report) {
-    for (flag, _) in unused.iter().filter(|(flag, value)| !value.is_empty() && !is_fulfilled(flag, value)) {
+pub(super) fn check(settings: &Settings, given: &[(String, String)], report: &mut Report) {
+    let unused = given.iter().filter(|(flag, _)| treatment(flag) != Some("works"));
+    for (flag, _) in unused.filter(|(flag, value)| !value.is_empty() && !is_fulfilled(flag, value)) {
         let why = why_ignored(flag).unwrap_or_default();
         match treatment(flag) {
             Some("ignored") => report.note(format!("--{flag} is not needed: {why}")),
             _ if HARMLESS.contains(&flag.as_str()) => {
                 report.note(format!("--{flag} would have no effect: {why}"));
             }
-            Some("refused") => report.problem(format!("--{flag} would stop the start: {why}"), REMOVE),
-            _ => report.problem(format!("--{flag} would have no effect: {why}"), REMOVE),
+            Some("refused") => report.difference("flags", format!("--{flag} would stop the start: {why}")),
+            _ => report.difference("flags", format!("--{flag} would have no effect: {why}")),
         }
     }
     for entry in &settings.ignored {
         match entry.split('=').next() {
             Some("runtime-config") => {}
             Some("emulated-version") => {
-                let cure = "finish the cluster's upgrade with kube-apiserver first: leaving the flag out is an upgrade";
-                report.problem(format!("--{entry} names a release that cannot be served"), cure);
+                report.difference("releases", format!("--{entry} names a release that cannot be served"));
             }
             Some("enable-admission-plugins" | "admission-control") => {
-                report
-                    .problem(format!("--{entry} would stop the start: there is no such plugin here"), REMOVE);
+                report.difference(
+                    "plugins",
+                    format!("--{entry} would stop the start: there is no such plugin here"),
+                );
             }
             Some("audit-policy-file") => {
                 report.note(format!("--{entry} has no effect, as in kube-apiserver"));
             }
-            _ => report.problem(format!("--{entry} would have no effect"), REMOVE),
+            _ => report.difference("gates", format!("--{entry} would have no effect")),
         }
     }
     for key in settings.runtime_config.unserved() {
-        report
-            .problem(format!("--runtime-config turns on {key}, but no alpha or beta API is served"), REMOVE);
+        report.difference(
+            "beta",
+            format!("--runtime-config turns on {key}, but no alpha or beta API is served"),
+        );
     }
     if settings.accounts.signing_key.is_none() {
         report.note("there is no --service-account-signing-key-file: the tokens that kube-apiserver has issued need its keys");
-    }
-    if settings.program == Program::Mainstay {
-        report.note("in a cluster, start the server under the name kube-apiserver: it then has that program's defaults, and leaves the controllers to the controller manager");
     }
 }
 

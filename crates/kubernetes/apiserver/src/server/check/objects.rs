@@ -38,9 +38,7 @@ pub(super) fn check(engine: &Engine, report: &mut Report) {
         report.objects += 1;
         match codec::load(resource, raw(entry)).map(|object| check_object(resource, object)) {
             Ok(Ok(())) => {}
-            Ok(Err(why)) => {
-                report.problem(format!("{key}: {why}"), "change the object through kube-apiserver");
-            }
+            Ok(Err(why)) => report.difference("objects", format!("{key}: {why}")),
             Err(status) => {
                 report.problem(unreadable(entry, &status.message).to_string(), findings::UNREADABLE.advice);
             }

@@ -5,6 +5,8 @@ use std::fmt;
 use kube_model::release::Release;
 use usertext::escape::controls;
 
+use super::differences;
+
 /// What would not work, and what is only worth knowing.
 #[derive(Debug, Default)]
 pub struct Report {
@@ -22,6 +24,13 @@ impl Report {
 
     pub(super) fn problem(&mut self, what: impl Into<String>, cure: impl Into<String>) {
         self.problems.push((what.into(), cure.into()));
+    }
+
+    /// A problem that has a row in the table of differences, and its cure there.
+    pub(super) fn difference(&mut self, id: &str, what: String) {
+        let row = differences::all().find(|row| row.id == id);
+        debug_assert!(row.is_some(), "the table has no row {id}");
+        self.problem(what, row.map_or("", |row| row.cure));
     }
 
     pub(super) fn note(&mut self, what: impl Into<String>) {
