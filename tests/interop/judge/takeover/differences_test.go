@@ -200,6 +200,7 @@ func TestRulesOfTheRelease(t *testing.T) {
 		if !strings.Contains(pod, "BestEffort") {
 			t.Error(pod)
 		}
+		a.want(422, "MERGE", pods+"/a", `{"spec": {"resources": null}}`)
 		a.want(201, "POST", pods, `{"metadata": {"name": "b"}, "spec": {"nodeName": "gone", "containers": [{"name": "a", "image": "a"}], "initContainers": [{"name": "b", "image": "a",
 			"resources": {"requests": {"cpu": "1"}}, "resizePolicy": [{"resourceName": "cpu", "restartPolicy": "RestartContainer"}]}]}}`)
 		a.want(422, "JSON", pods+"/b/resize", `[{"op": "replace", "path": "/spec/initContainers/0/resources/requests/cpu", "value": "2"}]`)

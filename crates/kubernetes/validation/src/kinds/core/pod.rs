@@ -79,7 +79,7 @@ impl Strategy for Pods {
     fn prepare_update(mut pod: PodMut<'_>, old: Pod<'_>, _: &Context<'_>) {
         drop_disabled(pod.spec(), Some(old.spec()));
         // Older clients do not know this field, and leave it out.
-        if !pod.read().spec().resources().is_set() {
+        if !pod.read().spec().resources().is_set() && release::is_on("PodLevelResourcesFixDefaulting") {
             pod.spec().resources().copy_from(old.spec().resources());
         }
     }
