@@ -1,6 +1,6 @@
 //! Says why a member does not serve yet, on the ports at which it will.
 //!
-//! Only pages without data are answered. Clients of gRPC get no answer, as from etcd, and so keep to other members.
+//! Only pages without data are answered. Clients of gRPC get no answer until the member serves, as from etcd.
 
 use std::{pin::Pin, rc::Rc, sync::Arc, time::Duration};
 
