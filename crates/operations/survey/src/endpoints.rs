@@ -23,22 +23,30 @@ pub(crate) async fn look(settings: &Settings, seen: &[Seen]) -> Option<Finding> 
     let brief = Settings { dial_timeout: TIMEOUT, request_timeout: Some(TIMEOUT), ..settings.clone() };
     let mut asked = JoinSet::new();
     for only in brief.each().filter(is_unlisted) {
+        let listed: Vec<u64> = seen.iter().map(|one| one.id).filter(|id| *id != 0).collect();
         asked.spawn(async move {
             let status = Client::open(&only).await.ok()?.status(pb::StatusRequest {}).await.ok()?;
-            Some((status.header?.cluster_id, only.endpoints.concat()))
+            let header = status.header?;
+            // A cluster that was created again has the old id, but members and a leader that this one does not list.
+            let is_own =
+                listed.is_empty() || listed.contains(&header.member_id) || listed.contains(&status.leader);
+            Some(((header.cluster_id, if is_own { 0 } else { status.leader }), only.endpoints.concat()))
         });
     }
-    let mut answers: Vec<(u64, String)> = asked.join_all().await.into_iter().flatten().collect();
-    let listed = states(seen).map(|(one, report)| (report.cluster.0, one.endpoint.clone()));
+    let mut answers: Vec<((u64, u64), String)> = asked.join_all().await.into_iter().flatten().collect();
+    let listed = states(seen).map(|(one, report)| ((report.cluster.0, 0), one.endpoint.clone()));
     answers.extend(listed);
     answers.sort();
-    let mut clusters: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    let mut clusters: BTreeMap<(u64, u64), Vec<String>> = BTreeMap::new();
     for (cluster, endpoint) in answers {
         clusters.entry(cluster).or_default().push(shown(endpoint.as_bytes()));
     }
     let groups: Vec<String> = clusters
         .iter()
-        .map(|(cluster, endpoints)| format!("{} to {cluster:x}", endpoints.join(", ")))
+        .map(|((cluster, leader), endpoints)| {
+            let other = if *leader == 0 { "" } else { "another " };
+            format!("{} to {other}{cluster:x}", endpoints.join(", "))
+        })
         .collect();
     (groups.len() > 1).then(|| Finding {
         kind: Kind::SeparateClusters,

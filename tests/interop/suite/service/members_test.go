@@ -81,6 +81,17 @@ func TestForcedStartEndsSecondFounding(t *testing.T) {
 	wantKeys(t, c.Members[0], "old/", 1)
 }
 
+// Two sides that cannot reach each other serve under one cluster id. Only a command that asks both can tell.
+func TestSplitClusterIsNotHealthy(t *testing.T) {
+	c := three(t)
+	killAll(c)
+	awaitServing(t, c.Respawn(0, "--force-new-cluster", "--listen-peer-urls=http://127.0.0.1:0"))
+	awaitServing(t, c.Respawn(1), c.Respawn(2))
+	all := "--endpoints=" + c.Members[0].Addr + "," + c.Members[1].Addr + "," + c.Members[2].Addr
+	failsWith(t, "2 different clusters", "doctor", all)
+	failsWith(t, "does not list this member", "health", all)
+}
+
 // A restore that knows only etcd's directories leaves the checksums of the earlier log.
 func TestRestoreBesideOldChecksums(t *testing.T) {
 	t.Parallel()

@@ -36,6 +36,12 @@ pub(crate) async fn run(context: Context) -> Done {
     }
     let mut all = asked.join_all().await;
     all.sort_by_key(|(index, ..)| *index);
+    let serving = all.iter().filter(|(_, _, problem, _)| problem.is_none());
+    for index in
+        unlisted(serving.map(|(index, endpoint, ..)| (*index, settings.only(endpoint))).collect()).await
+    {
+        all[index].2 = Some("another endpoint has the same cluster id, but does not list this member".into());
+    }
     let healthy = all.iter().all(|(_, _, problem, _)| problem.is_none());
     let rows = all.into_iter().map(|(_, endpoint, error, took)| {
         let error = error.map(|error| context.suggest(error));
@@ -59,6 +65,24 @@ pub(crate) async fn run(context: Context) -> Done {
     });
     output::rows(context.format, &["ENDPOINT", "STATE", "TOOK", "WHY"], rows.collect())?;
     if healthy { Ok(()) } else { Err(Failed::quietly(UNHEALTHY)) }
+}
+
+/// The numbers of the endpoints that serve beside a cluster which has their id, but other members.
+async fn unlisted(serving: Vec<(usize, Settings)>) -> Vec<usize> {
+    let mut lists = Vec::new();
+    for (index, only) in serving.iter().filter(|_| serving.len() > 1) {
+        let asked = async {
+            Client::open(only).await?.member_list(pb::MemberListRequest { linearizable: true }).await
+        };
+        if let Ok(pb::MemberListResponse { header: Some(header), members }) = asked.await {
+            lists.push((*index, header, members));
+        }
+    }
+    let is_unlisted = |own: &pb::ResponseHeader| {
+        let mut same = lists.iter().filter(|(_, other, _)| other.cluster_id == own.cluster_id);
+        same.any(|(_, _, members)| members.iter().all(|member| member.id != own.member_id))
+    };
+    lists.iter().filter(|(_, own, _)| is_unlisted(own)).map(|(index, ..)| *index).collect()
 }
 
 /// The active alarms, which stop writes or all requests.
