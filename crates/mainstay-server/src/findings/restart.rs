@@ -11,7 +11,10 @@ use advice::{Advice, advice, mainstay};
 use config::Settings;
 use doctor::{Action, Finding, Kind, Step, Weight};
 use os::IgnorePoison;
-use telemetry::log;
+use telemetry::{
+    log,
+    scope::{self, Scope},
+};
 use usertext::escape::shell_path;
 
 /// Why a member would not start with these settings.
@@ -60,7 +63,9 @@ impl NextStart {
                 forces_new_cluster = next.storage.force_new_cluster;
                 // The key's source is watched, and has a finding of its own.
                 next.encryption.take_if(|source| Some(&*source) == settings.encryption.as_ref());
-                check(&next).iter().map(|error| format!("{error:#}")).collect()
+                // A start logs while it plans. The check must not repeat those lines.
+                let errors = scope::within(Some(Scope::new(None)), || check(&next));
+                errors.iter().map(|error| format!("{error:#}")).collect()
             }
             Ok(config::Command::Help | config::Command::Version) => Vec::new(),
             Err(error) => vec![error.reason()],

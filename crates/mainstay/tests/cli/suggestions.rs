@@ -42,6 +42,8 @@ const NO_COMMANDS: &[&str] = &[
     "mainstay server{name}",
     "mainstay g\"",
     "mainstay encryption {command}` was interrupted",
+    // The help of a metric.
+    "mainstay doctor` has its cure",
     // The name of a certificate authority.
     "mainstay {}\", backup::clock",
     // Labels in encrypted files.

@@ -2,7 +2,7 @@
 //!
 //! A command looks at the live cluster, and describes what it will do in a [`Plan`]. Asking turns the plan into a [`Goal`].
 //! The command then applies its changes, looks at the cluster again, and notes in the goal whatever is not as planned.
-//! Exit code 0 comes only from [`Goal::reached`].
+//! Exit code 0 then comes from [`Goal::reached`]. A command that is one request, such as `put`, takes its reply as the proof.
 
 #[cfg_attr(not(feature = "kubernetes"), path = "change/readable/absent.rs")]
 pub(crate) mod readable;

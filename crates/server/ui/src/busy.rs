@@ -165,7 +165,11 @@ fn slow_json(slow: &SlowWatcher) -> Value {
 fn key_of(method: &str, request: &Bytes) -> (Option<Bytes>, bool) {
     // A request that cannot be decoded is refused elsewhere. Here it has no key.
     match method {
-        "Range" => (proto::decode::<RangeRequest>(request.clone()).ok().map(|request| request.key), false),
+        "Range" => {
+            let key = proto::decode::<RangeRequest>(request.clone()).ok().map(|request| request.key);
+            // A range over all keys begins with this one, as does the backup's look at the revision.
+            (key.filter(|key| key[..] != [0]), false)
+        }
         "Put" => (proto::decode::<PutRequest>(request.clone()).ok().map(|request| request.key), true),
         "DeleteRange" => {
             (proto::decode::<DeleteRangeRequest>(request.clone()).ok().map(|request| request.key), true)

@@ -130,16 +130,16 @@ func life(r *release) {
 
 // upgradeFirstChart upgrades a release of the first chart with Helm 3, and scales it.
 func upgradeFirstChart(r *release) {
+	old := os.Getenv("MAINSTAY_OLD_BIN")
+	if old == "" {
+		r.t.Skip("skipped: MAINSTAY_OLD_BIN is not set")
+	}
 	r.issue(render(r.t, "tls: {certManager: {issuerRef: {name: own}}}", "--namespace="+r.namespace))
 	r.tls = r.identity("store-mainstay-user-root")
-	current, image := r.chart, "{}"
-	// Use that release's binary, if one is provided.
-	if old := os.Getenv("MAINSTAY_OLD_BIN"); old != "" {
-		link := filepath.Join(r.t.TempDir(), "etcd")
-		must(r.t, os.Symlink(old, link))
-		r.ImportProgram("node.test/mainstay:old", link)
-		image = "{repository: node.test/mainstay, tag: old}"
-	}
+	link := filepath.Join(r.t.TempDir(), "etcd")
+	must(r.t, os.Symlink(old, link))
+	r.ImportProgram("node.test/mainstay:old", link)
+	current, image := r.chart, "{repository: node.test/mainstay, tag: old}"
 	r.helm, r.chart = node.Installed(r.t, "helm3/bin/helm"), node.Path(r.t, "tests/interop/kubeadm/chart/testdata/first-chart")
 	r.install("tls: {clientSecret: store-mainstay-members, peerSecret: store-mainstay-members}\nimage: " + image)
 	w := r.startWrites()

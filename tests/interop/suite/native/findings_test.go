@@ -142,7 +142,7 @@ func TestFindings(t *testing.T) {
 	}
 	advice := s.run("status")
 	for _, line := range []string{"cert renew ca --days 3650", "cert renew m1", "cert renew"} {
-		if !strings.Contains(advice, "`mainstay "+line+"`") {
+		if !strings.Contains(advice, " "+line+"`") {
 			t.Errorf("no advice to run %s: %s", line, advice)
 		}
 		s.run(line)

@@ -217,3 +217,19 @@ fn the_only_copy_of_some_data_is_never_replaced() {
         assert!(!brief(of_cluster(&seen)).contains("Replace"));
     }
 }
+
+#[test]
+fn a_member_of_etcd_gets_none_of_our_flags() {
+    let hashes = [1, 2, 3].map(|member| DataHash { member, compacted: 0, hash: u32::from(member == 3) });
+    for (release, depth, is_ours) in
+        [("1.1.0", Depth::Whole, true), (ETCD, Depth::Pages, false), ("", Depth::Status, false)]
+    {
+        let seen = changed("uuu", |_, one| (one.release, one.depth) = (release.into(), depth));
+        let found = crate::document(Vec::from_iter(of_hashes(9, &hashes, &seen))).to_string();
+        assert_eq!(
+            (found.contains("--replace-lost-member"), found.contains("member remove m3")),
+            (is_ours, !is_ours),
+            "{found}"
+        );
+    }
+}
