@@ -11,6 +11,7 @@ existingCluster: false
 adopt:
   from: ""           # bitnami
   statefulSet: {}    # the StatefulSet that it had, for tools that only render the chart
+  drop: []           # objects and fields of the old release that may be lost, as a refusal names them
 
 # `helm upgrade` first checks that each member may be stopped. Set this for an upgrade that repairs a member that is down.
 skipStopCheck: false
@@ -117,6 +118,7 @@ extraContainers: []
 service:
   type: ""           # ClusterIP when empty
   annotations: {}
+  spec: {}           # more fields, such as loadBalancerSourceRanges
 
 serviceAccountName: ""   # for a bucket that trusts a service account
 # Makes that account, by default with the name RELEASE-mainstay.

@@ -46,6 +46,10 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ if or (include "mainstay.hasCertsDir" .) .Values.tls.clientSecret }}https{{ else }}{{ (include "mainstay.adopted" . | fromJson).clientScheme | default "http" }}{{ end }}
 {{- end -}}
 
+{{- define "mainstay.metricsPort" -}}
+{{ (include "mainstay.adopted" . | fromJson).metricsPort | default 2381 }}
+{{- end -}}
+
 {{/* The names of the service for clients, as a list. */}}
 {{- define "mainstay.serviceHosts" -}}
 {{- $name := include "mainstay.name" . -}}

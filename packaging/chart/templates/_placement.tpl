@@ -11,7 +11,11 @@
 affinity:
   {{- toYaml $affinity | nindent 2 }}
 topologySpreadConstraints:
-  {{- range .Values.topologySpreadConstraints | default $adopted.topologySpreadConstraints | default (list $overZones) }}
+  {{- if and $adopted.topologySpreadConstraints (not .Values.topologySpreadConstraints) }}
+  {{- toYaml $adopted.topologySpreadConstraints | nindent 2 }}
+  {{- else }}
+  {{- range .Values.topologySpreadConstraints | default (list $overZones) }}
   - {{ hasKey . "labelSelector" | ternary . (set (deepCopy .) "labelSelector" $members) | toYaml | indent 4 | trim }}
+  {{- end }}
   {{- end }}
 {{- end -}}

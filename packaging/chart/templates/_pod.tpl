@@ -4,14 +4,16 @@
 {{- $adopted := include "mainstay.adopted" . | fromJson -}}
 # Variables of services whose names begin with "etcd" would be taken for settings.
 enableServiceLinks: false
-automountServiceAccountToken: false
-{{- with include "mainstay.serviceAccount" . }}
+automountServiceAccountToken: {{ dig "automount" false $adopted | toJson }}
+{{- /* Kubernetes would fill an empty name with the earlier one, whose account this upgrade may delete. */}}
+{{- $hadAccount := include "mainstay.setBefore" . | fromJson | dig "spec" "template" "spec" "serviceAccountName" "" }}
+{{- with include "mainstay.serviceAccount" . | default (and $hadAccount "default") }}
 serviceAccountName: {{ quote . }}
 {{- end }}
 {{- with .Values.priorityClassName | default $adopted.priorityClassName }}
 priorityClassName: {{ quote . }}
 {{- end }}
-{{- with .Values.imagePullSecrets }}
+{{- with .Values.imagePullSecrets | default $adopted.imagePullSecrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -35,13 +37,15 @@ tolerations:
 
 {{/* The name of the pods' service account; empty for the default. */}}
 {{- define "mainstay.serviceAccount" -}}
-{{ .Values.serviceAccountName | default (ternary (include "mainstay.name" .) "" (eq true ((.Values.serviceAccount).create | default false))) }}
+{{ or .Values.serviceAccountName (and (.Values.serviceAccount).create (include "mainstay.name" .)) (include "mainstay.adopted" . | fromJson).serviceAccountName "" }}
 {{- end -}}
 
 {{- define "mainstay.container" -}}
 {{- $adopted := include "mainstay.adopted" . | fromJson -}}
 image: "{{ .Values.image.repository }}:{{ include "mainstay.text" (.Values.image.tag | default .Chart.AppVersion) }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- /* Full backups pass through /tmp, and a pod that exceeds this limit is evicted. */}}
+{{- if and (.Values.backup).to ($adopted.resources).limits }}{{ $_ := unset $adopted.resources.limits "ephemeral-storage" }}{{ end }}
 {{- with .Values.resources | default $adopted.resources }}
 resources:
   {{- toYaml . | nindent 2 }}
@@ -56,6 +60,16 @@ securityContext:
 {{/* A value as text. Helm reads all numbers as floats, and would print a large one as 8.589934592e+09. */}}
 {{- define "mainstay.text" -}}
 {{ if kindIs "string" . }}{{ . }}{{ else if not (kindIs "invalid" .) }}{{ toJson . }}{{ end }}
+{{- end -}}
+
+{{/* Joins two lists of volumes or of mounts, as JSON. An item of the second replaces one of the first with its name or path. */}}
+{{- define "mainstay.replacing" -}}
+{{- $own := last . | default list -}}
+{{- $taken := list -}}
+{{- range $own }}{{ $taken = append $taken (clean (.mountPath | default .name)) }}{{ end -}}
+{{- $kept := list -}}
+{{- range first . }}{{ if not (has (clean (.mountPath | default .name)) $taken) }}{{ $kept = append $kept . }}{{ end }}{{ end -}}
+{{- concat $kept $own | default list | toJson -}}
 {{- end -}}
 
 {{/* The items of `env` for a dictionary of variables. */}}
@@ -110,7 +124,10 @@ spec:
     metadata:
       labels:
         {{- /* The services must not select this pod. */}}
-        {{- merge (include "mainstay.jobSelector" .root | fromYaml) (.root.Values.podLabels | default dict) | toYaml | nindent 8 }}
+        {{- $labels := include "mainstay.jobSelector" .root | fromYaml }}
+        {{- /* The NetworkPolicy of an adopted release admits clients by this label. */}}
+        {{- if (.root.Values.adopt).from }}{{ $_ := set $labels (printf "%s-client" (include "mainstay.name" .root)) "true" }}{{ end }}
+        {{- merge $labels (.root.Values.podLabels | default dict) | toYaml | nindent 8 }}
       {{- with .root.Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}

@@ -8,7 +8,7 @@ ETCD_LISTEN_PEER_URLS: {{ include "mainstay.peerScheme" . }}://0.0.0.0:2380
 ETCD_INITIAL_ADVERTISE_PEER_URLS: {{ include "mainstay.peerScheme" . }}://{{ $host }}:2380
 ETCD_LISTEN_CLIENT_URLS: {{ include "mainstay.clientScheme" . }}://0.0.0.0:2379
 ETCD_ADVERTISE_CLIENT_URLS: {{ include "mainstay.clientScheme" . }}://{{ $host }}:2379
-ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
+ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:{{ include "mainstay.metricsPort" . }}
 
 {{- /* Those with MAINSTAY_ are for commands in this container. */}}
 {{- if eq (include "mainstay.clientScheme" .) "https" }}

@@ -49,9 +49,11 @@
 {{- fail (printf "fullnameOverride: this release is called %s. With another name it would delete its members, and get empty volumes" .metadata.name) }}
 {{- end }}
 {{- end }}
+{{- /* An adopted release gets TLS between its members while it has only one. */}}
+{{- $maySwitch := and (.Values.adopt).from (eq (max .Values.replicas (include "mainstay.membersBefore" .)) 1) }}
 {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" "spec" "containers" list }}
 {{- range .env }}
-{{- if and (eq .name "ETCD_LISTEN_PEER_URLS") (not (hasKey ($.Values.env | default dict) .name)) (not (hasPrefix (printf "%s://" (include "mainstay.peerScheme" $)) .value)) }}
+{{- if and (not $maySwitch) (eq .name "ETCD_LISTEN_PEER_URLS") (not (hasKey ($.Values.env | default dict) .name)) (not (hasPrefix (printf "%s://" (include "mainstay.peerScheme" $)) .value)) }}
 {{- fail (printf "tls: the members listen at %s, and could not reach each other after this change. Repeat the values of the installation; to switch TLS on or off, restore a backup into a new release" .value) }}
 {{- end }}
 {{- end }}

@@ -26,7 +26,7 @@ spec:
         {{- end }}
     {{- /* An empty `from` would allow everybody. */}}
     {{- with .Values.networkPolicy.metrics }}
-    - ports: [{port: 2381}]
+    - ports: [{port: {{ include "mainstay.metricsPort" $ }}}]
       from:
         {{- toYaml . | nindent 8 }}
     {{- end }}

@@ -1,4 +1,4 @@
-{{- if gt (int .Values.replicas) 1 }}
+{{- if and (gt (int .Values.replicas) 1) (not (include "mainstay.isCarried" (list . "PodDisruptionBudget" (include "mainstay.name" .)))) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,3 +1,4 @@
+{{- if not (include "mainstay.isCarried" (list . "Service" (include "mainstay.name" .))) }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,12 +13,17 @@ spec:
   {{- with (.Values.service).type }}
   type: {{ . }}
   {{- end }}
+  {{- with (.Values.service).spec }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   selector:
     {{- include "mainstay.selector" . | nindent 4 }}
   ports:
     - name: client
       port: 2379
       targetPort: client
+{{- end }}
+{{- if not (include "mainstay.isCarried" (list . "Service" (include "mainstay.membersService" .))) }}
 ---
 # Gives each pod a name. Members find each other by it before they are ready.
 apiVersion: v1
@@ -39,5 +45,6 @@ spec:
       port: 2380
       targetPort: peer
     - name: metrics
-      port: 2381
+      port: {{ include "mainstay.metricsPort" . }}
       targetPort: metrics
+{{- end }}

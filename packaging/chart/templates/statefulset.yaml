@@ -2,6 +2,7 @@
 {{- $secrets := include "mainstay.secrets" . | fromYaml }}
 {{- $env := .Values.env | default dict }}
 {{- $adopted := include "mainstay.adopted" . | fromJson }}
+{{- $carried := get (include "mainstay.carried" . | fromJson) (print "StatefulSet/" $name) | default dict }}
 {{- $settings := merge (include "mainstay.settings" . | fromYaml) ($adopted.env | default dict) ($adopted.client | default dict) }}
 {{- /* Its retention is a time, whatever the adopted mode was. */}}
 {{- if (.Values.autoMaintenance).enabled }}
@@ -15,12 +16,21 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "mainstay.labels" . | nindent 4 }}
+    {{- merge (include "mainstay.labels" . | fromYaml) (dig "metadata" "labels" dict $carried) | toYaml | nindent 4 }}
   {{- with $adopted }}
   annotations:
     mainstay/adopted: {{ toJson . | quote }}
+    {{- if not (include "mainstay.isLive" $) }}
+    mainstay/not-compared: {{ include "mainstay.notCompared" $ | quote }}
+    {{- end }}
+    {{- with ($carried.metadata).annotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
   {{- end }}
 spec:
+  {{- with omit ($carried.spec | default dict) "template" }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "mainstay.membersService" . }}
   # A new cluster needs all its members before the first one is ready.
@@ -32,12 +42,15 @@ spec:
     metadata:
       labels:
         {{- merge (include "mainstay.labels" . | fromYaml) (.Values.podLabels | default dict) ($adopted.labels | default dict) | toYaml | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+      {{- with merge dict (.Values.podAnnotations | default dict) (dig "spec" "template" "metadata" "annotations" dict $carried) }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       {{- include "mainstay.pod" . | nindent 6 }}
+      {{- with dig "spec" "template" "spec" dict $carried }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       {{- if .Values.tls.generate }}
       # Helm cannot write the organization that marks a member. Only this container sees the authority's key.
       initContainers:
@@ -102,7 +115,7 @@ spec:
             - name: peer
               containerPort: 2380
             - name: metrics
-              containerPort: 2381
+              containerPort: {{ include "mainstay.metricsPort" . }}
           # A member that waits for its quorum is alive. Before that, it may copy a large database from another one,
           # so it has half an hour.
           startupProbe:
@@ -142,10 +155,7 @@ spec:
               mountPath: {{ last $secret }}
               readOnly: true
             {{- end }}
-            {{- with $adopted.mounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
+            {{- with include "mainstay.replacing" (list $adopted.mounts .Values.extraVolumeMounts) | fromJsonArray }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
         {{- with .Values.extraContainers }}
@@ -168,10 +178,7 @@ spec:
           secret:
             secretName: {{ first $secret | quote }}
         {{- end }}
-        {{- with $adopted.volumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-        {{- with .Values.extraVolumes }}
+        {{- with include "mainstay.replacing" (list $adopted.volumes .Values.extraVolumes) | fromJsonArray }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- include "mainstay.placement" . | nindent 6 }}

@@ -1,4 +1,4 @@
-{{- /* Refuses an adoption that would lose members, data or protection. Nothing has changed by then. */ -}}
+{{- /* Refuses an adoption that would lose anything unasked. Nothing has changed by then. */ -}}
 {{- $name := include "mainstay.name" . }}
 {{- $namespace := .Release.Namespace }}
 {{- $adopted := include "mainstay.adopted" . | fromJson }}
@@ -14,11 +14,15 @@
 {{- end }}
 
 {{- if $adopted }}
-{{- if or (include "mainstay.hasCertsDir" .) .Values.tls.clientSecret .Values.tls.peerSecret (.Values.restore).from }}
-{{- fail "adopt keeps the certificates and the data of the release: leave out tls and restore" }}
-{{- end }}
 {{- $set := include "mainstay.setBefore" . | fromJson }}
-{{- if not (hasKey ($set.metadata.annotations | default dict) "mainstay/adopted") }}
+{{- $isFirst := not (hasKey ($set.metadata.annotations | default dict) "mainstay/adopted") }}
+{{- if or (include "mainstay.hasCertsDir" .) .Values.tls.clientSecret (and $isFirst .Values.tls.peerSecret) (.Values.restore).from }}
+{{- fail "adopt keeps the certificates and the data of the release: leave out tls and restore. Only tls.peerSecret can be added, in a later upgrade" }}
+{{- end }}
+{{- if and .Values.tls.peerSecret (not (contains `"peer-tls"` (toJson $set.spec.template.spec.volumes))) (gt (max $set.spec.replicas .Values.replicas) 1) }}
+{{- fail "tls.peerSecret: members with and without it cannot reach each other. First upgrade with replicas=1, and scale up again afterwards" }}
+{{- end }}
+{{- if $isFirst }}
 {{- $pod := $set.spec.template.spec }}
 {{- $container := first $pod.containers }}
 {{- $env := include "mainstay.envOf" $container | fromJson }}
@@ -26,6 +30,12 @@
 {{- $isMounted := false }}
 {{- range $container.volumeMounts }}
 {{- $isMounted = or $isMounted (and (eq .name "data") (eq (clean .mountPath) "/bitnami/etcd") (not .subPath)) }}
+{{- end }}
+{{- /* These can name another directory. */}}
+{{- $hasFile := or $env.ETCD_CONFIG_FILE (regexMatch "(data|wal)-dir|config-file" (toJson (list $container.command $container.args))) }}
+{{- range $pod.volumes }}{{ $hasFile = or $hasFile (has .name (list "configuration" "etcd-config")) }}{{ end }}
+{{- if $hasFile }}
+{{- fail "adopt: a configuration file, and flags that name files of data, cannot be compared. First turn them into extraEnvVars" }}
 {{- end }}
 {{- if or (not $isMounted) (ne (len $adopted.claims) 1) (ne (get $env "ETCD_DATA_DIR") "/bitnami/etcd/data") $env.ETCD_WAL_DIR }}
 {{- fail (printf "adopt: %s does not keep all its data in /bitnami/etcd/data on a claim. Restore a backup of it into a new release instead" $name) }}
@@ -42,16 +52,8 @@
 {{- if has (get $env "ETCD_ENABLE_V2" | toString | lower) (list "true" "t" "1") }}
 {{- fail "adopt: Mainstay has no v2 API. Move its clients to v3, and remove ETCD_ENABLE_V2 first" }}
 {{- end }}
-{{- if or $container.args (gt (len $pod.containers) (add1 (len (.Values.extraContainers | default list)))) }}
-{{- fail "adopt: args and sidecars do not carry over. First turn args into extraEnvVars, and repeat sidecars in extraContainers" }}
-{{- end }}
 {{- if and (kindIs "string" $env.ETCD_ROOT_PASSWORD) $env.ETCD_ROOT_PASSWORD }}
 {{- fail "adopt: ETCD_ROOT_PASSWORD must come from a Secret. First set auth.rbac.existingSecret" }}
-{{- end }}
-{{- range $pod.volumes }}
-{{- if not (or .secret .projected (hasKey . "emptyDir")) }}
-{{- fail (printf "adopt: the volume %s does not carry over, and Helm may delete what is behind it. First turn a configuration file into extraEnvVars; copy snapshots elsewhere, and switch off disasterRecovery and startFromSnapshot" .name) }}
-{{- end }}
 {{- end }}
 
 {{- /* A pod keeps the hook that it was started with. */}}
@@ -69,15 +71,12 @@
 {{- if or (ne (get $env "ETCD_INITIAL_ADVERTISE_PEER_URLS") $peerURL) (not (hasSuffix ":2379" (get $env "ETCD_LISTEN_CLIENT_URLS"))) }}
 {{- fail (printf "adopt: the members are at %s, and would be at %s. Set clusterDomain; other ports than 2379 and 2380 cannot be adopted" (get $env "ETCD_INITIAL_ADVERTISE_PEER_URLS") $peerURL) }}
 {{- end }}
-{{- with (lookup "v1" "Service" $namespace $name).spec }}
-{{- if or (ne .type (($.Values.service).type | default "ClusterIP")) (ne (int (first .ports).port) 2379) }}
-{{- fail (printf "adopt: clients would lose the service %s. Set service.type=%s, and repeat its annotations in service.annotations; its port must be 2379" $name .type) }}
+{{- if and (not (include "mainstay.isLive" .)) (eq ((.Values.service).type | default "") "LoadBalancer") (not (hasKey (.Values.service.spec | default dict) "loadBalancerSourceRanges")) }}
+{{- fail "adopt: without access to the cluster, the chart cannot see whom the load balancer admits. Repeat its loadBalancerSourceRanges in service.spec, or set them to [] to admit every address" }}
 {{- end }}
-{{- end }}
-{{- range lookup "networking.k8s.io/v1" "NetworkPolicy" $namespace $name | dig "spec" "ingress" list }}
-{{- if and .from (not ($.Values.networkPolicy).enabled) }}
-{{- fail (printf "adopt: the NetworkPolicy %s would be deleted. Set networkPolicy.enabled and networkPolicy.clients, and give podLabels the label by which it admits clients, for this chart's jobs" $name) }}
-{{- end }}
+
+{{- with include "mainstay.losses" . | splitList "\n" | compact }}
+{{- fail (printf "adopt: nothing was changed, because these parts of the release would be lost:\n  %s\nRepeat them in this chart's values, such as env, extraContainers and extraVolumes. To keep a whole object outside of the release, give it the annotation helm.sh/resource-policy=keep. To give them up, list them in adopt.drop:\n  --set 'adopt.drop={%s}'" (join "\n  " .) (concat ($.Values.adopt.drop | default list) . | join ",")) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -11,16 +11,20 @@
 {{- $secret := lookup "v1" "Secret" $.Release.Namespace . }}
 {{- $isOfRelease := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $secret) $.Release.Name }}
 {{- /* A parent chart's Secret has another name in this label, and stays the parent's. */}}
-{{- if and $isOfRelease (eq (dig "metadata" "labels" "app.kubernetes.io/name" "" $secret) (get $adopted.selector "app.kubernetes.io/name")) }}
+{{- if and $isOfRelease (or $.Chart.IsRoot (eq (dig "metadata" "labels" "app.kubernetes.io/name" "" $secret) (get $adopted.selector "app.kubernetes.io/name"))) }}
+{{- $own := include "mainstay.ownMetadata" $secret.metadata | fromJson }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ . }}
   labels:
-    {{- include "mainstay.labels" $ | nindent 4 }}
+    {{- merge (include "mainstay.labels" $ | fromYaml) $own.labels | toYaml | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- set $own.annotations "helm.sh/resource-policy" "keep" | toYaml | nindent 4 }}
+{{- with $secret.immutable }}
+immutable: true
+{{- end }}
 type: {{ $secret.type }}
 data:
   {{- toYaml $secret.data | nindent 2 }}

@@ -2,6 +2,7 @@ package chart
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -20,6 +21,7 @@ const (
 
 // standInScript does what the scripts in Bitnami's image do: a stopping pod may remove its member, and then returns as a new one.
 const standInScript = `#!/bin/busybox sh
+ETCD_ROOT_PASSWORD="$(busybox cat "$ETCD_ROOT_PASSWORD_FILE")"
 own="${ETCD_ADVERTISE_CLIENT_URLS%,*}" service="${ETCD_ADVERTISE_CLIENT_URLS#*,}"
 ctl() { etcdctl --cacert="$ETCD_TRUSTED_CA_FILE" --cert="$ETCD_CERT_FILE" --key="$ETCD_KEY_FILE" --user="root:$ETCD_ROOT_PASSWORD" --endpoints "$@"; }
 listed() { ctl "$service" member list | busybox grep "$ETCD_INITIAL_ADVERTISE_PEER_URLS"; }
@@ -50,13 +52,16 @@ func TestAdoptionIsRendered(t *testing.T) {
 	all := render(t, values)
 	const env = "template.spec.containers.etcd.env."
 	for _, path := range []string{"selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates", "template.spec.securityContext.fsGroup",
-		"template.spec.volumes.etcd-jwt-token", env + "ETCD_AUTH_TOKEN", env + "ETCD_QUOTA_BACKEND_BYTES", env + "ETCD_LISTEN_CLIENT_URLS"} {
+		"template.spec.serviceAccountName", "template.spec.volumes.etcd-jwt-token", env + "ETCD_AUTH_TOKEN", env + "ETCD_QUOTA_BACKEND_BYTES", env + "ETCD_LISTEN_CLIENT_URLS"} {
 		if before, after := at(theirs, "spec."+path), at(all[set], "spec."+path); before == nil || !reflect.DeepEqual(before, after) {
 			t.Errorf("%s was %v, and is %v", path, before, after)
 		}
 	}
 	if at(all["ConfigMap/store-etcd-founding"], "data") != nil {
 		t.Error("an adopted pod may make a new cluster")
+	}
+	if all["ServiceAccount/store-etcd"] == nil || !strings.Contains(fmt.Sprint(all[set]), "only adopt.statefulSet was compared") {
+		t.Error("the pods lose their account, or the limits of the comparison are not stated")
 	}
 	if !reflect.DeepEqual(render(t, valuesFor(all[set])), all) {
 		t.Error("the next upgrade changes something")
@@ -68,10 +73,53 @@ func TestAdoptionIsRendered(t *testing.T) {
 		"Set clusterDomain":                        values + "clusterDomain: other",
 		"leave out tls":                            values + "tls: {secret: other}",
 		"does not keep all its data":               strings.ReplaceAll(values, "/bitnami/etcd/data", "/data"),
+		"whom the load balancer admits":            values + "service: {type: LoadBalancer}",
+		"cannot be compared":                       strings.ReplaceAll(values, "ETCD_BCRYPT_COST", "ETCD_CONFIG_FILE"),
 		"3.5 or 3.6 first":                         strings.ReplaceAll(values, ":3.5", ":3.4.16"),
 	} {
 		if out, err := helm(t, helms[1], wrong, "template", "store", node.Path(t, "packaging/chart")); err == nil || !strings.Contains(out, text) {
 			t.Errorf("expected a refusal with %q, got %.300s", text, out)
+		}
+	}
+}
+
+// TestNoFieldIsLostInSilence adds one field at a time to their StatefulSet, also fields that the chart has never heard of.
+func TestNoFieldIsLostInSilence(t *testing.T) {
+	const set, pod = "StatefulSet/store-etcd", "spec.template.spec"
+	const etcd = pod + ".containers.etcd"
+	theirs, err := json.Marshal(renderChart(t, node.Path(t, standIn), noHook)[set])
+	must(t, err)
+	for _, c := range []struct {
+		parent, field, value string
+		isCarried            bool
+	}{
+		{"spec", "updateStrategy", `{"type": "OnDelete"}`, true},
+		{pod, "runtimeClassName", `"sandbox"`, true},
+		{pod, "hostAliases", `[{"ip": "192.0.2.1", "hostnames": ["a"]}]`, true},
+		{pod, "futureField", `{"a": false}`, true},
+		{pod, "automountServiceAccountToken", `true`, true},
+		{pod, "enableServiceLinks", `true`, false},
+		{pod, "initContainers", `[{"name": "first", "image": "a"}]`, false},
+		{etcd, "command", `["etcd", "--client-cert-auth"]`, false},
+		{etcd, "futureField", `0`, false},
+		{etcd + ".securityContext", "privileged", `true`, false},
+		{etcd + ".ports.client", "hostPort", `2379`, false},
+	} {
+		var before, value any
+		must(t, json.Unmarshal(theirs, &before))
+		must(t, json.Unmarshal([]byte(c.value), &value))
+		at(before, c.parent).(map[string]any)[c.field] = value
+		text, err := json.Marshal(before)
+		must(t, err)
+		path, values := c.parent+"."+c.field, "adopt:\n  from: bitnami\n  statefulSet: "+string(text)+"\n"
+		if c.isCarried {
+			if after := at(render(t, values)[set], path); !reflect.DeepEqual(after, value) {
+				t.Errorf("%s is %v", path, after)
+			}
+		} else if out, err := helm(t, helms[1], values, "template", "store", node.Path(t, "packaging/chart")); err == nil || !strings.Contains(out, "adopt.drop={"+set+"."+path+"}") {
+			t.Errorf("%s is not refused by name: %.500s", path, out)
+		} else if after := at(render(t, values+"  drop: ["+set+"."+path+"]")[set], path); reflect.DeepEqual(after, value) {
+			t.Errorf("%s is still there", path)
 		}
 	}
 }
@@ -92,13 +140,14 @@ func TestAdoptionOnKubernetes(t *testing.T) {
 			n.Program("bin/etcd", node.Path(t, "tests/interop/bin/etcd-"+minor)), n.Program("bin/etcdctl", node.Path(t, "tests/interop/bin/etcdctl-3.5")))
 	}
 	t.Run("there-and-back", func(t *testing.T) { adoptAndReturn(newRelease(t, n)) })
+	t.Run("lone", func(t *testing.T) { adoptLoneMember(newRelease(t, n)) })
 	t.Run("subchart", func(t *testing.T) { adoptSubchart(newRelease(t, n)) })
 }
 
 const adopting = "{adopt: {from: bitnami}, image: {repository: node.test/mainstay, tag: tested}}"
 
 // startStandIn installs r.chart. The members' certificate is no user's, so they depend on the password.
-func (r *release) startStandIn(values string) *writes {
+func (r *release) startStandIn(values string, replicas int) *writes {
 	r.name, r.headless = "store-etcd", "store-etcd-headless"
 	dir := r.t.TempDir()
 	for _, args := range [][]string{{"init"}, {"user", "root"}, {"member", "etcd", r.service(), r.host(0), r.host(1), r.host(2)}} {
@@ -109,43 +158,82 @@ func (r *release) startStandIn(values string) *writes {
 	r.addSecret("root", map[string]string{"ca.crt": read("ca.crt"), "tls.crt": read("root.crt"), "tls.key": read("root.key")})
 	r.tls = r.identity("root")
 	r.install(values)
-	r.settle(3)
+	r.settle(replicas)
 	r.kubectl("exec", r.pod(0), "--", "/stand-in", "users")
 	return r.startWrites()
 }
 
-// changeChart upgrades to another chart, which must keep the members, their writes and the Secrets.
-func (w *writes) changeChart(chart, values, image string) {
+// changeChart upgrades to another chart, which must keep the members, their writes, and what the other objects say.
+func (w *writes) changeChart(chart, values, image string, replicas int) {
 	w.t.Helper()
-	secrets := func() string {
-		return w.kubectl("get", "secret", "store-etcd", "store-etcd-jwt-token", "--output=jsonpath={.items[*].data}")
+	others := func() string {
+		return w.kubectl("get", "secret/store-etcd", "secret/store-etcd-jwt-token", "service/store-etcd", "service/store-etcd-headless",
+			"serviceaccount/store-etcd", "networkpolicy/store-etcd", "pdb/store-etcd", "--output=jsonpath={.items[*]['data','spec']}")
 	}
-	members, before := w.settle(3), secrets()
+	members, before := w.settle(replicas), others()
 	w.chart = chart
 	must(w.t, w.try("upgrade", values, "--reset-values"))
-	w.check(3)
+	w.check(replicas)
 	images := w.kubectl("get", "pods", "--selector=app.kubernetes.io/name=etcd", "--output=jsonpath={.items[*].spec.containers[0].image}")
-	if now := w.settle(3); !slices.Equal(now, members) || secrets() != before || strings.Count(images, image) != 3 {
-		w.t.Fatalf("the members were %x, and are %x with %s; or a Secret has changed", members, now, images)
+	if now := w.settle(replicas); !slices.Equal(now, members) || strings.Count(images, image) != replicas {
+		w.t.Fatalf("the members were %x, and are %x with %s", members, now, images)
 	}
+	if others() != before {
+		w.t.Fatal("a Secret, a service or a policy has changed")
+	}
+}
+
+// adoptLoneMember has their default number of members, and a restricted load balancer. Then it closes the peer port.
+func adoptLoneMember(r *release) {
+	ours := r.chart
+	r.chart = node.Path(r.t, standIn)
+	w := r.startStandIn(noHook+`
+replicaCount: 1
+service: {type: LoadBalancer, loadBalancerSourceRanges: [10.1.0.0/16], loadBalancerIP: 192.0.2.7}
+extraDeploy: [{apiVersion: v1, kind: ConfigMap, metadata: {name: extra}}]`, 1)
+	r.chart = ours
+	lone := strings.Replace(adopting, "{", "{replicas: 1, ", 1)
+	r.refuses("adopt.drop={ConfigMap/extra}", "upgrade", lone, "--reset-values")
+	r.kubectl("annotate", "configmap/extra", "helm.sh/resource-policy=keep")
+	w.changeChart(ours, lone, node.Image, 1)
+	r.kubectl("get", "configmap/extra")
+
+	doctor := func() error {
+		_, err := r.Try("", "kubectl", "--namespace="+r.namespace, "exec", r.pod(0), "--", "mainstay", "doctor")
+		return err
+	}
+	if err := doctor(); err == nil || !strings.Contains(err.Error(), "peer port") {
+		r.t.Fatal("the open peer port is not reported:", err)
+	}
+	dir := r.t.TempDir()
+	r.Run(node.Binary(r.t), "cert", "init", "--dir", dir)
+	r.Run(node.Binary(r.t), "cert", "member", "peers", strings.Replace(r.host(0), r.pod(0), "*", 1), "--dir", dir)
+	r.kubectl("create", "secret", "generic", "peers", "--from-file="+dir+"/ca.crt", "--from-file=tls.crt="+dir+"/peers.crt", "--from-file=tls.key="+dir+"/peers.key")
+	r.upgrade("tls: {peerSecret: peers}")
+	w.check(1)
+	r.kubectl("exec", r.pod(0), "--", "mainstay", "member", "update", r.pod(0), "https://"+r.host(0)+":2380")
+	r.Await("a doctor without failures", doctor)
+	r.upgrade("replicas: 3")
+	w.check(3)
 }
 
 // adoptAndReturn uses Helm 3, with which most such releases were made.
 func adoptAndReturn(r *release) {
 	ours, theirs := r.chart, node.Path(r.t, standIn)
 	r.helm, r.chart = node.Installed(r.t, "helm3/bin/helm"), theirs
-	w := r.startStandIn("")
+	w := r.startStandIn("", 3)
 	r.chart = ours
 	r.refuses("adopt.from=bitnami", "upgrade", "", "--reset-values")
 	r.refuses("removeMemberOnContainerTermination", "upgrade", adopting, "--reset-values")
 	r.chart = theirs
 	r.upgrade(noHook)
 	w.check(3)
-	w.changeChart(ours, adopting, node.Image)
+	w.changeChart(ours, adopting, node.Image, 3)
 	r.upgrade("")
 	r.refuses("adopt.from=bitnami", "upgrade", "", "--reset-values")
+	r.refuses("replicas=1", "upgrade", "tls: {peerSecret: peers}", "--reuse-values")
 	r.replace(1, 3)
-	w.changeChart(theirs, noHook+"\ntag: '3.6'", "stand-in:3.6")
+	w.changeChart(theirs, noHook+"\ntag: '3.6'", "stand-in:3.6", 3)
 }
 
 // adoptSubchart uses Helm 4, and also scales behind its back.
@@ -158,8 +246,8 @@ func adoptSubchart(r *release) {
 	}
 	ours := parentOf(r.chart)
 	r.chart = parentOf(node.Path(r.t, standIn))
-	w := r.startStandIn("etcd: {" + noHook + "}")
-	w.changeChart(ours, "mainstay: "+adopting, node.Image)
+	w := r.startStandIn("etcd: {"+noHook+"}", 3)
+	w.changeChart(ours, "mainstay: "+adopting, node.Image, 3)
 
 	r.kubectl("scale", "statefulset/store-etcd", "--replicas=2")
 	r.kubectl("scale", "statefulset/store-etcd", "--replicas=3")

@@ -1,5 +1,5 @@
 {{- $name := printf "%s-etcd" .Release.Name }}
-{{- $labels := dict "app.kubernetes.io/name" "etcd" "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{- $labels := dict "app.kubernetes.io/name" "etcd" "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "etcd" | toJson }}
 {{- $domain := printf "%s-headless.%s.svc.cluster.local" $name .Release.Namespace }}
 {{- $certs := "/opt/bitnami/etcd/certs" }}
 {{- $token := printf "%s-jwt-token" $name -}}
@@ -18,14 +18,33 @@ apiVersion: v1
 kind: Service
 metadata: {name: {{ $name }}{{ . }}, labels: {{ $labels }}}
 spec:
-  type: ClusterIP
   {{- if . }}
   clusterIP: None
   publishNotReadyAddresses: true
+  {{- else if $.Values.service }}
+  {{- toYaml $.Values.service | nindent 2 }}
   {{- end }}
   selector: {{ $labels }}
   ports: [{name: client, port: 2379, targetPort: client}, {name: peer, port: 2380, targetPort: peer}]
 {{- end }}
+{{- range .Values.extraDeploy }}
+---
+{{ toYaml . }}
+{{- end }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: {{ $name }}, labels: {{ $labels }}}
+automountServiceAccountToken: false
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: {{ $name }}, labels: {{ $labels }}}
+spec:
+  podSelector: {matchLabels: {{ $labels }}}
+  policyTypes: [Ingress, Egress]
+  ingress: [{ports: [{port: 2379}, {port: 2380}]}]
+  egress: [{}]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -36,7 +55,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: {{ $name }}, labels: {{ $labels }}}
 spec:
-  replicas: 3
+  replicas: {{ .Values.replicaCount }}
   serviceName: {{ $name }}-headless
   podManagementPolicy: Parallel
   selector: {matchLabels: {{ $labels }}}
@@ -44,26 +63,36 @@ spec:
   template:
     metadata: {labels: {{ $labels }}}
     spec:
-      securityContext: {fsGroup: 1001}
+      serviceAccountName: {{ $name }}
+      automountServiceAccountToken: false
+      securityContext: {fsGroup: 1001, fsGroupChangePolicy: Always}
       volumes:
+        - {name: empty-dir, emptyDir: {}}
+        - {name: etcd-secrets, projected: {sources: [{secret: {name: {{ $name }}}}]}}
         - {name: etcd-jwt-token, secret: {secretName: {{ $token }}, defaultMode: 256}}
         - {name: etcd-client-certs, secret: {secretName: certificate, defaultMode: 256}}
       containers:
         - name: etcd
           image: node.test/stand-in:{{ .Values.tag }}
-          securityContext: {runAsUser: 1001, runAsNonRoot: true}
+          securityContext:
+            {runAsUser: 1001, runAsGroup: 1001, runAsNonRoot: true, privileged: false, allowPrivilegeEscalation: false,
+             readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}, seccompProfile: {type: RuntimeDefault}, seLinuxOptions: {}}
+          resources: {limits: {memory: 384Mi, ephemeral-storage: 2Gi}, requests: {ephemeral-storage: 50Mi}}
           ports: [{name: client, containerPort: 2379}, {name: peer, containerPort: 2380}]
           readinessProbe: {exec: {command: [/stand-in, check]}, initialDelaySeconds: 6, timeoutSeconds: 15}
           {{- if .Values.removeMemberOnContainerTermination }}
           lifecycle: {preStop: {exec: {command: [/stand-in, leave]}}}
           {{- end }}
           volumeMounts:
+            - {name: empty-dir, mountPath: /opt/bitnami/etcd/conf/, subPath: app-conf-dir}
+            - {name: empty-dir, mountPath: /tmp, subPath: tmp-dir}
+            - {name: etcd-secrets, mountPath: /opt/bitnami/etcd/secrets}
             - {name: data, mountPath: /bitnami/etcd}
             - {name: etcd-jwt-token, mountPath: {{ $certs }}/token/, readOnly: true}
             - {name: etcd-client-certs, mountPath: {{ $certs }}/client/, readOnly: true}
           env:
             - {name: MY_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: ETCD_ROOT_PASSWORD, valueFrom: {secretKeyRef: {name: {{ $name }}, key: etcd-root-password}}}
+            - {name: ETCD_ROOT_PASSWORD_FILE, value: /opt/bitnami/etcd/secrets/etcd-root-password}
             - {name: ETCD_NAME, value: $(MY_POD_NAME)}
             - {name: ETCD_ON_K8S, value: "yes"}
             - {name: ETCD_DATA_DIR, value: /bitnami/etcd/data}
@@ -75,7 +104,7 @@ spec:
             - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(MY_POD_NAME).{{ $domain }}:2379,https://{{ $name }}.{{ .Release.Namespace }}:2379"}
             - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "http://$(MY_POD_NAME).{{ $domain }}:2380"}
             - {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ ternary "new" "existing" .Release.IsInstall }}}
-            - {name: ETCD_INITIAL_CLUSTER, value: "{{ range until 3 }}{{ if . }},{{ end }}{{ $name }}-{{ . }}=http://{{ $name }}-{{ . }}.{{ $domain }}:2380{{ end }}"}
+            - {name: ETCD_INITIAL_CLUSTER, value: "{{ range until (int .Values.replicaCount) }}{{ if . }},{{ end }}{{ $name }}-{{ . }}=http://{{ $name }}-{{ . }}.{{ $domain }}:2380{{ end }}"}
             - {name: ETCD_CLIENT_CERT_AUTH, value: "true"}
             - {name: ETCD_CERT_FILE, value: {{ $certs }}/client/cert.pem}
             - {name: ETCD_KEY_FILE, value: {{ $certs }}/client/key.pem}
