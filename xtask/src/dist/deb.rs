@@ -18,7 +18,7 @@ use super::{
 /// Creates the package with the binary, its systemd unit, configuration, manual pages and completions.
 pub(crate) fn mainstay(release: &Release, files: &Files) -> Result<Vec<u8>> {
     let data = layout::mainstay(release, files, "usr/share/zsh/vendor-completions")?;
-    package(release, "mainstay", files.arch.name(), data, &[])
+    package(release, "mainstay", files.arch.name(), data, &[], Tree::new())
 }
 
 /// Creates the package that provides etcd's command and service names.
@@ -28,16 +28,24 @@ pub(crate) fn etcd(release: &Release) -> Result<Vec<u8>> {
         ("etcd.service", "usr/share/mainstay-etcd/etcd.service"),
         ("default", "etc/default/etcd"),
     ];
-    package(release, "mainstay-etcd", "all", layout::etcd(), &files)
+    let preinst = [
+        b"#!/bin/sh\nset -e\n".to_vec(),
+        release.read("packaging/unit-check")?,
+        release.read("packaging/deb/mainstay-etcd/preinst")?,
+    ];
+    let scripts = Tree::from([("preinst".into(), Entry::File(0o755, preinst.concat()))]);
+    package(release, "mainstay-etcd", "all", layout::etcd(), &files, scripts)
 }
 
-/// Adds the files in `packaging/deb/NAME` to the data, and packs everything with the scripts in the same directory.
+/// Adds the files in `packaging/deb/NAME` to the data, and packs everything with `scripts` and those in the
+/// same directory.
 fn package(
     release: &Release,
     name: &str,
     architecture: &str,
     mut data: Tree,
     files: &[(&str, &str)],
+    mut scripts: Tree,
 ) -> Result<Vec<u8>> {
     let source = |file: &str| format!("packaging/deb/{name}/{file}");
     for (file, path) in files {
@@ -56,7 +64,6 @@ fn package(
         .replace("@SIZE@", &installed.div_ceil(1024).to_string());
     let configuration: String =
         data.keys().filter(|path| path.starts_with("etc/")).map(|path| format!("/{path}\n")).collect();
-    let mut scripts = Tree::new();
     scripts.insert("control".into(), Entry::File(0o644, control.into_bytes()));
     scripts.insert("conffiles".into(), Entry::File(0o644, configuration.into_bytes()));
     for script in ["postinst", "prerm", "postrm"] {

@@ -169,7 +169,8 @@ impl Package<'_> {
 
     /// Each script has the functions of both packages and of this one, and calls the function of its own name.
     fn add_scripts(&self, release: &Release, header: &mut Header) -> Result<()> {
-        let functions = release.fill("packaging/rpm/scripts")?
+        let functions = release.fill("packaging/unit-check")?
+            + &release.fill("packaging/rpm/scripts")?
             + &release.fill(&format!("packaging/rpm/{}/scripts", self.name))?;
         for (name, script, interpreter) in [
             ("pre", Tag::Pre, Tag::PreInterpreter),

@@ -107,39 +107,111 @@ fn a_purge_leaves_the_data_of_etcd() {
     assert!(ended.status.success() && data.exists(), "{ended:?}");
 }
 
+/// Runs scripts of `packaging` in a new root directory with these files. Shell functions replace the programs that would
+/// change the machine, and `systemctl` prints its arguments. Returns whether they succeed, and their output.
+fn run_scripts(scripts: &[&str], call: &str, files: &[(&str, &str)]) -> (bool, String) {
+    const PROGRAMS: &str = r#"
+        getent() { return 2; }; useradd() { :; }; chown() { echo chown; }; install() { :; }
+        timeout() { [ "$2" = deb-systemd-invoke ] && shift 2 && systemctl "$@"; }
+        systemctl() {
+            echo "$*"
+            case "$*" in "enable $2") : >"is-enabled-$2" ;; *disable*) rm -f "is-enabled-$3" ;; is-*) [ -e "$1-$3" ] ;; esac
+        }
+    "#;
+    let root = tempfile::tempdir().unwrap();
+    for (path, text) in [("run/systemd/system", ""), ("etc/default/etcd", "")].iter().chain(files) {
+        let path = root.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    let read = |name: &&str| release().fill(&format!("packaging/{name}")).unwrap();
+    let mut script: String = scripts.iter().map(read).collect();
+    // The paths in the patterns for a unit's lines follow other characters.
+    for top in ["etc", "lib", "proc", "run", "usr", "var"] {
+        for before in [" ", ">", "old="] {
+            script = script.replace(&format!("{before}/{top}/"), &format!("{before}./{top}/"));
+        }
+    }
+    let script = format!("{PROGRAMS}\nset -e -- {call}\ncheck() {{ :; }}\n{script}\ncheck \"$@\"");
+    let ended = Command::new("/bin/sh").args(["-c", &script]).current_dir(root.path()).output().unwrap();
+    (ended.status.success(), String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap())
+}
+
+fn configure(before: &str, files: &[(&str, &str)]) -> String {
+    let call = format!("configure {before}");
+    let (succeeds, output) = run_scripts(&["deb/mainstay-etcd/postinst"], &call, files);
+    assert!(succeeds, "{output}");
+    output
+}
+
 /// The two services conflict. If the script started `etcd.service`, systemd would stop the service that has the data
 /// and start an empty member.
 #[test]
 fn the_names_of_etcd_do_not_stop_a_running_member() {
-    // Shell functions replace all programs that would change the machine. `systemctl` prints its arguments.
-    const PROGRAMS: &str = r#"
-        getent() { :; }; mkdir() { :; }; chown() { :; }; chmod() { :; }; install() { :; }
-        timeout() { [ "$2" = deb-systemd-invoke ] && shift 2 && systemctl "$@"; }
-        systemctl() { echo "$*"; case "$*" in "is-active --quiet $RUNS") ;; is-*) return 1 ;; esac; }
-    "#;
-    let script = String::from_utf8(release().read("packaging/deb/mainstay-etcd/postinst").unwrap()).unwrap();
-    let script =
-        script.replace("/run/systemd/system", "/").replace("/usr/bin/deb-systemd-helper", "/nowhere");
-    let script = format!("{PROGRAMS}{script}");
-    let calls = |runs: &str, before: &str| {
-        let mut shell = Command::new("/bin/sh");
-        let words = ["-c", &script, "postinst", "configure", before];
-        let ended = shell.args(words).env("RUNS", runs).output().unwrap();
-        assert!(ended.status.success(), "{ended:?}");
-        String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap()
-    };
-    assert!(calls("", "").contains("\nenable etcd.service\nstart etcd.service\n"));
     // Neither the script nor a user who follows its advice starts the other service.
     for before in ["", "0.0.9"] {
-        let beside = calls("mainstay.service", before);
+        let beside = configure(before, &[("is-active-mainstay.service", "")]);
         assert!(beside.contains("mainstay.service stays in use"), "{beside}");
         assert!(!beside.contains("\nstart") && !beside.contains("enable "), "{beside}");
     }
-    let upgraded = calls("etcd.service", "0.0.9");
+    let upgraded = configure("0.0.9", &[("is-active-etcd.service", "")]);
     assert!(
         upgraded.contains("\ntry-restart etcd.service\n") && !upgraded.contains("\nenable"),
         "{upgraded}"
     );
+}
+
+#[test]
+fn beside_a_trace_of_etcd_only_an_enabled_service_starts() {
+    let starts = |files: &[(&str, &str)]| configure("", files).contains("\nstart etcd.service\n");
+    let enabled = ("is-enabled-etcd.service", "");
+    assert!(starts(&[]) && starts(&[("var/lib/etcd/lost+found/1", "")]));
+    let data = ("var/lib/etcd/member/snap/db", "");
+    for trace in [
+        data,
+        ("etc/default/etcd", "ETCD_NAME=a"),
+        ("etc/systemd/system/etcd.service", ""),
+        ("var/log/dpkg.log", "2026-01-01 10:00:00 remove etcd-client:amd64 3.4.23-4 <none>"),
+        ("proc/net/tcp", "0: 0100007F:094B 00000000:0000 0A"),
+    ] {
+        assert!(!starts(&[trace]) && starts(&[trace, enabled]), "{trace:?}");
+    }
+    assert!(!starts(&[data, enabled, ("etc/kubernetes/manifests/etcd.yaml", "")]));
+    assert!(configure("", &[]).contains("chown") && !configure("", &[data]).contains("chown"));
+}
+
+#[test]
+fn only_a_unit_that_is_understood_is_replaced() {
+    const VENDOR: &str = "usr/lib/systemd/system/etcd.service";
+    const RPM: &str = "[Unit]\r\nAfter=network.target\n\n[Service]\n# ExecStart=x \\\n User = etcd \n\
+                       EnvironmentFile=-/etc/etcd/etcd.conf\nExecStart=/usr/bin/etcd";
+    const DEB: &str = "[Service]\nUser=etcd\nEnvironment=ETCD_NAME=%H\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd/default\n\
+                       EnvironmentFile=-/etc/default/%p\nExecStart=/usr/bin/etcd $DAEMON_ARGS";
+    for (script, stock, first, upgrade) in [
+        ("rpm/mainstay-etcd/scripts", RPM, "1", "2"),
+        ("deb/mainstay-etcd/preinst", DEB, "install", "upgrade 0.0.9"),
+    ] {
+        let run = |call, files: &[(&str, &str)]| run_scripts(&["unit-check", script], call, files);
+        assert_eq!(run(first, &[]), (true, String::new()));
+        assert_eq!(run(first, &[(VENDOR, stock)]), (true, String::new()));
+        for (unit, named) in [
+            (format!("{stock} \\\n# a comment\n  --cert-file=/a"), "--cert-file=/a"),
+            (format!("{stock} --name=${{ETCD_DATA_DIR}}"), "--name"),
+            (format!("{stock}\nEnvironment=ETCD_CLIENT_CERT_AUTH=true"), "ETCD_CLIENT_CERT_AUTH"),
+            (format!("{stock}\n[Unit]\nRequiresMountsFor=/data"), "RequiresMountsFor"),
+            (format!("{stock}\nUser=root"), "User=root"),
+            (stock.replacen("User", "#", 1), "User is missing"),
+            (stock.replace("File=-/etc/", "File=-/opt/"), "/opt/"),
+        ] {
+            let (succeeds, output) = run(first, &[(VENDOR, &unit)]);
+            assert!(!succeeds && output.contains(named), "{unit}: {output}");
+            assert!(run(upgrade, &[(VENDOR, &unit)]).0);
+            assert!(run(first, &[(VENDOR, &unit), ("etc/systemd/system/etcd.service", &unit)]).0);
+        }
+    }
+    let through_shell = r#"/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${ETCD_NAME}\"""#;
+    let unit = RPM.replace("/usr/bin/etcd", through_shell);
+    assert!(run_scripts(&["unit-check", "rpm/mainstay-etcd/scripts"], "1", &[(VENDOR, &unit)]).0);
 }
 
 #[test]

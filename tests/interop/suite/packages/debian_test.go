@@ -115,6 +115,52 @@ func TestDebianOverEtcd(t *testing.T) {
 	}
 }
 
+// TestDebianStartsNoSecondEtcd installs the packages where no service of etcd is wanted.
+func TestDebianStartsNoSecondEtcd(t *testing.T) {
+	base := debianBase(t)
+	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
+	const server = "dpkg -i etcd-server_*.deb etcd-client_*.deb && "
+	for name, before := range map[string]string{
+		"kubeadm":  "dpkg -i etcd-client_*.deb && mkdir -p /var/lib/etcd/member",
+		"client":   "dpkg -i etcd-client_*.deb",
+		"disabled": server + "systemctl disable --now etcd",
+		"masked":   server + "systemctl mask --now etcd",
+		"leftover": server + "dpkg -r etcd-server && install -D /dev/null /etc/kubernetes/manifests/etcd.yaml",
+	} {
+		t.Run(name, func(t *testing.T) {
+			if !harness.Inside(t) {
+				return
+			}
+			system := startDebian(t, base)
+			system.add(package1, "mainstay.deb")
+			system.add(names, "names.deb")
+			system.run(before)
+			system.run("apt-get install --yes ./mainstay.deb ./names.deb && ! systemctl is-active etcd && ! systemctl is-enabled etcd")
+			if owner := system.run("stat -c %U /var/lib/etcd"); name == "kubeadm" && owner != "root\n" {
+				t.Error("the data of another etcd now belongs to", owner)
+			}
+			system.run("dpkg -P mainstay-etcd")
+		})
+	}
+}
+
+// TestDebianOverFlags has a unit with a flag that ours would drop.
+func TestDebianOverFlags(t *testing.T) {
+	base := debianBase(t)
+	package1, names := release(t, "mainstay_*_amd64.deb"), release(t, "mainstay-etcd_*.deb")
+	if !harness.Inside(t) {
+		return
+	}
+	system := startDebian(t, base)
+	system.add(package1, "mainstay.deb")
+	system.add(names, "names.deb")
+	system.run("dpkg -i etcd-server_*.deb etcd-client_*.deb mainstay.deb && etcdctl put k v")
+	system.run("sed -i '/^ExecStart/s,$, --max-txn-ops=7,' /lib/systemd/system/etcd.service")
+	system.run("! dpkg -i names.deb 2>refusal && grep -e --max-txn-ops refusal && systemctl is-active etcd && ! etcd --version | grep Mainstay")
+	system.run("cp /lib/systemd/system/etcd.service /etc/systemd/system && dpkg -i names.deb && etcdctl get k | grep -x v")
+	system.run("grep -a max-txn-ops /proc/$(systemctl show -P MainPID etcd)/cmdline && etcd --version | grep Mainstay")
+}
+
 // TestDebianPolicy has a policy-rc.d that forbids packages to start or stop any service.
 func TestDebianPolicy(t *testing.T) {
 	base := debianBase(t)

@@ -94,9 +94,20 @@ func TestRPMOverEtcd(t *testing.T) {
 func TestRPMOverOtherSettings(t *testing.T) {
 	withRPMs(t, func(system *debian) {
 		system.run(rpmbuild + "--define 'settings /etc/etcd/other' etcd.spec && rpm -i etcd.rpm && systemctl enable --now etcd")
-		system.keepsRunning("etcd", "! rpm -U mainstay.rpm names.rpm 2>refusal && grep 'does not take its settings' refusal && rpm -V etcd")
+		system.keepsRunning("etcd", "! rpm -U mainstay.rpm names.rpm 2>refusal && grep EnvironmentFile=-/etc/etcd/other refusal && rpm -V etcd")
 		system.run("mainstay put k v && cp /etc/etcd/other /etc/kept")
 		system.run("sed s,/etc/etcd/other,/etc/kept, /usr/lib/systemd/system/etcd.service >/etc/systemd/system/etcd.service")
+		system.run("rpm -U names.rpm && ! rpm -q etcd && mainstay get k | grep -x v")
+	})
+}
+
+// TestRPMOverFlags has a unit with a flag that ours would drop.
+func TestRPMOverFlags(t *testing.T) {
+	withRPMs(t, func(system *debian) {
+		system.run(rpmbuild + "etcd.spec && rpm -i etcd.rpm")
+		system.run("sed -i '/^ExecStart/s,$, --wal-dir=/var/lib/etcd/wal,' /usr/lib/systemd/system/etcd.service && systemctl daemon-reload && systemctl enable --now etcd")
+		system.keepsRunning("etcd", "! rpm -U mainstay.rpm names.rpm 2>refusal && grep -e --wal-dir refusal && rpm -q etcd")
+		system.run("mainstay put k v && cp /usr/lib/systemd/system/etcd.service /etc/systemd/system")
 		system.run("rpm -U names.rpm && ! rpm -q etcd && mainstay get k | grep -x v")
 	})
 }
