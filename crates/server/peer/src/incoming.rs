@@ -11,18 +11,31 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body_util::BodyExt;
 use telemetry::metrics;
-use tokio::{sync::mpsc, time::timeout};
+use tokio::{
+    sync::{OwnedSemaphorePermit, mpsc},
+    time::timeout,
+};
 use vfs::{Disk, OpenMode};
 
 use crate::{compat::FILE_SUM, config::SnapshotCheck, posted::Posted, shared::Shared};
 
 /// Maximum number of pieces that wait to be written.
 const PIECES_AHEAD: usize = 4;
-/// A sender that sends nothing for this long is considered dead.
+/// A sender that sends nothing for this long is considered dead, and so is a disk that takes nothing. A leader of etcd
+/// has no deadline of its own: until it gets an answer, it neither trims its log nor finishes a defragmentation.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The slowest rate at which a complete file may be synced and checked.
+const FINISH_BYTES_PER_SEC_MIN: u64 = 1 << 20;
 
 /// Writes `first` and the rest of `body` as the file of the snapshot at `index`. Returns its size in bytes.
-pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Posted) -> io::Result<u64> {
+/// `permit` is held until the writer ends, so a disk that hangs cannot collect a thread from each attempt.
+pub(crate) async fn save(
+    shared: &Shared,
+    permit: Arc<OwnedSemaphorePermit>,
+    index: u64,
+    first: Bytes,
+    mut body: Posted,
+) -> io::Result<u64> {
     let start = Instant::now();
     let (sender, pieces) = mpsc::channel(PIECES_AHEAD);
     let file = Unfinished {
@@ -33,15 +46,19 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
         check: Arc::clone(&shared.config.check),
         finished: false,
     };
-    let writing = shared.runtime.spawn_blocking(move || file.write(index, pieces));
+    let writing = shared.runtime.spawn_blocking(move || {
+        let _permit = permit;
+        file.write(index, pieces)
+    });
     let received = async {
         let mut len = first.len() as u64;
         let mut sum = crc32c::crc32c(&first);
-        sender.send(first).await.map_err(|_| io::ErrorKind::BrokenPipe)?;
+        hand_over(&sender, first).await?;
         loop {
             let frame = match timeout(TIMEOUT, body.frame()).await {
                 Ok(Some(frame)) => frame.map_err(io::Error::other)?,
-                Ok(None) => return Ok::<u64, io::Error>(len),
+                // The empty piece marks the end of the file. Without it the writer discards the file.
+                Ok(None) => return hand_over(&sender, Bytes::new()).await.map(|()| len),
                 Err(_) => return Err(io::ErrorKind::TimedOut.into()),
             };
             match frame.into_data() {
@@ -49,31 +66,42 @@ pub(crate) async fn save(shared: &Shared, index: u64, first: Bytes, mut body: Po
                 Ok(bytes) => {
                     len += bytes.len() as u64;
                     sum = crc32c::crc32c_append(sum, &bytes);
-                    // Fails when the writer has stopped after a disk error, which `written` reports.
-                    sender.send(bytes).await.map_err(|_| io::ErrorKind::BrokenPipe)?;
+                    hand_over(&sender, bytes).await?;
                 }
                 Err(frame) => compare(frame.trailers_ref(), sum)?,
             }
         }
     };
     let received = received.await;
-    // The empty piece marks the end of the file. Without it the writer discards the file.
-    if received.is_ok() {
-        let _ = sender.send(Bytes::new()).await;
-    }
     drop(sender);
-    let written = writing.await.map_err(io::Error::other)?;
+    let received = match received {
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(error),
+        other => other,
+    };
+    let allowed =
+        TIMEOUT + Duration::from_secs(received.as_ref().map_or(0, |len| len / FINISH_BYTES_PER_SEC_MIN));
+    let written = timeout(allowed, writing).await.map_err(|_| stalled())?.map_err(io::Error::other)?;
     // The first failure is reported. A closed channel means that the disk failed.
-    let len = match (received, written) {
+    let (len, written) = match (received, written) {
         (Err(error), _) if error.kind() != io::ErrorKind::BrokenPipe => return Err(error),
         (_, Err(error)) | (Err(error), Ok(_)) => return Err(error),
-        (Ok(received), Ok(written)) if received != written => {
-            return Err(io::Error::other(format!("{received} bytes were received and {written} written")));
-        }
-        (Ok(len), Ok(_)) => len,
+        (Ok(len), Ok(written)) => (len, written),
     };
+    if len != written {
+        return Err(io::Error::other(format!("{len} bytes were received and {written} written")));
+    }
     metrics().snap_db_save_total_duration_seconds.observe(start.elapsed().as_secs_f64());
     Ok(len)
+}
+
+/// Passes a piece to the writer. Fails with `BrokenPipe` if the writer has stopped.
+async fn hand_over(sender: &mpsc::Sender<Bytes>, piece: Bytes) -> io::Result<()> {
+    let sent = timeout(TIMEOUT, sender.send(piece)).await.map_err(|_| stalled())?;
+    sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+}
+
+fn stalled() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "the receiver's disk does not respond")
 }
 
 /// Compares the checksum of the received file with the checksum in the sender's trailer, if there is one.

@@ -46,7 +46,7 @@ impl Server {
         receipt: &mut Receipt,
     ) -> Result<Response<Body>, Refusal> {
         let local = || self.shared.config.id.to_string();
-        let Ok(_permit) = Arc::clone(&self.shared.snapshots).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.shared.snapshots).try_acquire_owned().map(Arc::new) else {
             let text = "too many snapshots are being received already";
             return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, text));
         };
@@ -79,13 +79,14 @@ impl Server {
         // This is checked before the file is received. Upstream checks it afterwards, but an unwanted file
         // should not fill the disk.
         self.shared.screen(message.from, message.to).map_err(Refusal::Unwanted)?;
-        let bytes = incoming::save(&self.shared, index, first, body).await.map_err(|error| {
-            log!(Warn, "failed to save incoming database snapshot", "local-member-id" => local(),
+        let bytes =
+            incoming::save(&self.shared, Arc::clone(&permit), index, first, body).await.map_err(|error| {
+                log!(Warn, "failed to save incoming database snapshot", "local-member-id" => local(),
                 "remote-snapshot-sender-id" => receipt.from.clone(), "incoming-snapshot-index" => index,
                 "error" => error.to_string());
-            let text = format!("failed to save KV snapshot ({error})");
-            refuse(StatusCode::INTERNAL_SERVER_ERROR, text)
-        })?;
+                let text = format!("failed to save KV snapshot ({error})");
+                refuse(StatusCode::INTERNAL_SERVER_ERROR, text)
+            })?;
         self.count(sender, bytes);
         log!(Info, "received and saved database snapshot", "local-member-id" => local(),
             "remote-snapshot-sender-id" => receipt.from.clone(), "incoming-snapshot-index" => index,
