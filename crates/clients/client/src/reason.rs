@@ -59,7 +59,12 @@ impl Reason {
         if message.starts_with("grpc: received message larger than max (") {
             return Some(Reason::TooLarge);
         }
-        MESSAGES.iter().find(|(_, known)| *known == message).map(|(reason, _)| *reason)
+        // Older releases of etcd 3.5 answer calls for maintenance in the words of their package `auth`.
+        let of_auth = message.strip_prefix("auth: ");
+        let matches = |known: &str| {
+            known == message || of_auth.is_some() && known.strip_prefix("etcdserver: ") == of_auth
+        };
+        MESSAGES.iter().find(|(_, known)| matches(known)).map(|(reason, _)| *reason)
     }
 }
 
@@ -75,6 +80,8 @@ mod tests {
             assert_eq!(Reason::of(&format!("rpc error: code = Unknown desc = {message}")), Some(reason));
             assert_eq!(Reason::of(&format!("no role is named {message}")), None);
         }
+        assert_eq!(Reason::of("auth: invalid auth token"), Some(Reason::InvalidToken));
+        assert_eq!(Reason::of("auth: permission denied"), Some(Reason::PermissionDenied));
         assert_eq!(Reason::of("/run/etcd.sock: permission denied"), None);
     }
 }

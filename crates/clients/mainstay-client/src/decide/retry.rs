@@ -83,7 +83,15 @@ pub(crate) const UNAVAILABLE: u32 = 14;
 /// for the result.
 const GIVEN_UP: [u32; 2] = [1, 4];
 const OUTDATED: &str = "etcdserver: revision of auth store is old";
-const NO_TOKEN: [&str; 3] = ["etcdserver: invalid auth token", OUTDATED, "etcdserver: user name is empty"];
+/// Older releases of etcd 3.5 answer calls for maintenance in the words of their package `auth`.
+const NO_TOKEN: [&str; 6] = [
+    "etcdserver: invalid auth token",
+    OUTDATED,
+    "etcdserver: user name is empty",
+    "auth: invalid auth token",
+    "auth: revision in header is old",
+    "auth: user name is empty",
+];
 /// A learner refuses nearly all requests with this message, before it executes anything.
 pub(crate) const LEARNER: &str = "etcdserver: rpc not supported for learner";
 /// A member without a leader refuses requests with this message, before it proposes anything.
