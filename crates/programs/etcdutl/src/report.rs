@@ -10,13 +10,18 @@ mod log;
 mod remarks;
 mod show;
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use snapshots::{
     Failure, Key, LocalFile,
     dbfile::{self, For},
     walk::{self, Digest, Findings},
 };
+
+pub use self::remarks::{release_for_users, version_warning};
 
 /// The severity of a remark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +86,9 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
     dbfile::check_there(path)?;
     let is_dir = path.is_dir();
     if is_dir {
+        let own = ["member", "member/snap", "member/wal", "member/mainstay", "member/mainstay/wal"];
+        own.iter().try_for_each(|dir| check_readable(&path.join(dir)))?;
+        start.wal_dir.map(check_readable).transpose()?;
         dbfile::check_data_dir(path)?;
     }
     let db_path = if is_dir { path.join("member/snap/db") } else { path.to_owned() };
@@ -113,6 +121,23 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
         groups.extend(log::read(database.disk(), &member, &facts, &mut remarks));
     }
     Ok(Report { groups, remarks: remarks.sorted() })
+}
+
+/// Fails if a directory or one of its files is forbidden, which the later steps could take for absent.
+fn check_readable(dir: &Path) -> Result<(), Failure> {
+    let judge = |path: &Path, error: Option<io::Error>| match error {
+        Some(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(Failure::new(format!(
+            "{} cannot be checked: permission denied. Run the check as the member's user",
+            path.display()
+        ))),
+        Some(_) | None => Ok(()),
+    };
+    let entries = match fs::read_dir(dir) {
+        Ok(entries) => entries,
+        Err(error) => return judge(dir, Some(error)),
+    };
+    let mut files = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+    files.try_for_each(|file| judge(&file.path(), fs::File::open(file.path()).err()))
 }
 
 fn origin(path: &Path, is_dir: bool, found: &Findings, remarks: &mut remarks::Remarks) -> Group {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -133,4 +134,30 @@ func TestOnlyEndedLeasesExcuseDeletions(t *testing.T) {
 	dir := during("copied and verified", func() { ok(c.Lease.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: lease}))(t) })
 	copied := harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: dir}).Client(t)
 	await(t, "the end of the lock", func() bool { return everything(t, copied).Count == 0 })
+}
+
+// TestCheckWithFewRights runs the check as a user who may read all but one part of the directory.
+func TestCheckWithFewRights(t *testing.T) {
+	t.Parallel()
+	server := harness.Start(t, harness.MustEtcd(t, "3.7"), harness.Options{Args: []string{"--snapshot-count=1"}})
+	put(t, server.Client(t), "k", "v")
+	must(t, server.Stop())
+	check := func() (string, error) {
+		cmd := command(t, "migrate", "check", server.DataDir)
+		if os.Geteuid() == 0 {
+			// Without these, root has only the rights of a file's owner.
+			cmd = exec.Command("setpriv", append([]string{"--inh-caps=-all", "--bounding-set=-dac_override,-dac_read_search"}, cmd.Args...)...)
+		}
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	ok(check())(t)
+	snaps := ok(filepath.Glob(filepath.Join(server.DataDir, "member/snap/*.snap")))(t)
+	for path, mode := range map[string]os.FileMode{snaps[len(snaps)-1]: 0, filepath.Join(server.DataDir, "member/snap"): 0o100} {
+		must(t, os.Chmod(path, mode))
+		if out, err := check(); err == nil || !strings.Contains(out, path+" cannot be checked") {
+			t.Errorf("%s: %v: %s", path, err, out)
+		}
+		must(t, os.Chmod(path, 0o700))
+	}
 }

@@ -100,7 +100,7 @@ func TestMigrateCheck(t *testing.T) {
 			if f.Learner != (r.Members.Removed > 0) {
 				t.Errorf("%d removed ids", r.Members.Removed)
 			}
-			if f.Alarm != mentions(r, "NOSPACE") {
+			if f.Alarm != mentions(r, "NOSPACE") || (f.Minor == "3.5" || f.Minor == "3.6") != mentions(r, "rises from "+f.Minor) {
 				t.Errorf("remarks %v", r.Remarks)
 			}
 		})

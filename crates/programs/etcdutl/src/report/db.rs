@@ -71,6 +71,7 @@ pub(super) fn read(snapshot: &Snapshot, found: &Findings, keys: &Keys, remarks: 
     };
     let cluster = small.as_ref().and_then(|small| small.cluster.version());
     remarks.versions(storage, cluster);
+    remarks.rollback(cluster, small.as_ref().is_some_and(|small| small.auth.is_enabled()));
     if finished < scheduled {
         remarks.note(format!(
             "a compaction to revision {scheduled} is not finished (the last was to {finished}); the next server continues it"
@@ -201,7 +202,11 @@ fn people(snapshot: &Snapshot, small: &SmallState, remarks: &mut Remarks) -> Gro
     let users = small.auth.users().count();
     let roles = small.auth.roles().count();
     let mut alarms: Vec<String> = Vec::new();
-    for (key, _) in rows_of(snapshot, bucket::ALARM).unwrap_or_default() {
+    let rows = rows_of(snapshot, bucket::ALARM).unwrap_or_else(|_| {
+        remarks.blocks("the alarms cannot be read");
+        Vec::new()
+    });
+    for (key, _) in rows {
         let Ok(alarm) = AlarmMember::decode(key) else {
             remarks.blocks("the alarm bucket contains an invalid alarm");
             continue;

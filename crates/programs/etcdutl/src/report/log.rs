@@ -34,7 +34,7 @@ pub(super) fn read(disk: &Arc<dyn Disk>, member: &Config, db: &Facts, remarks: &
         )),
         Err(error) => remarks.blocks(format!("the log cannot be used: {error} {}", cure(member))),
     }
-    groups.push(beside(data_dir, remarks));
+    groups.push(beside(&**disk, data_dir, remarks));
     groups
 }
 
@@ -174,7 +174,7 @@ fn is_readable(entry: &Entry) -> bool {
 }
 
 /// Lists `.snap` files, databases received from a leader, and files left by crashes.
-fn beside(data_dir: &Path, remarks: &mut Remarks) -> Group {
+fn beside(disk: &dyn Disk, data_dir: &Path, remarks: &mut Remarks) -> Group {
     let dir = data_dir.join("member/snap");
     let names: Vec<String> = fs::read_dir(&dir).map_or_else(
         |_| Vec::new(),
@@ -190,10 +190,16 @@ fn beside(data_dir: &Path, remarks: &mut Remarks) -> Group {
         remarks.surprise(format!("{broken} files were set aside as broken in {}", dir.display()));
     }
     let snaps = snap::list(&*dbfile::disk(), &dir).unwrap_or_default();
-    let old_keys =
-        snaps.first().and_then(|name| snap::read(&*dbfile::disk(), &dir.join(name.file_name())).ok());
-    let old_keys =
-        old_keys.and_then(|snapshot| V2Tree::parse(&snapshot.data)).map_or(0, |tree| tree.client_keys());
+    let newest = snaps.first().map(|name| snap::read(disk, &dir.join(name.file_name())));
+    if let Some(Err(error)) = &newest {
+        remarks.surprise(format!(
+            "the newest .snap file cannot be read, so keys of the v2 API were not looked for: {error}"
+        ));
+    }
+    let old_keys = newest
+        .and_then(Result::ok)
+        .and_then(|snapshot| V2Tree::parse(&snapshot.data))
+        .map_or(0, |tree| tree.client_keys());
     if old_keys > 0 {
         remarks.surprise(format!(
             "the newest .snap file holds {old_keys} keys of the v2 API: versions 3.6 and later do not read them; export them with etcd 3.5 if they matter. Run all members without --enable-v2 before the move, since one write of a remaining client would stop a member of Mainstay"

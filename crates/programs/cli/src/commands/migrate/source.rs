@@ -60,17 +60,19 @@ impl Source {
         Ok(Source { client, is_kine })
     }
 
+    /// A refusal to tell shows that there are users.
     pub(super) async fn has_users(&self) -> Done<bool> {
-        match self.client.auth_status(pb::AuthStatusRequest {}).await {
-            Ok(status) => Ok(status.enabled),
+        let answer = match self.client.auth_status(pb::AuthStatusRequest {}).await {
             // etcd 3.4 has users, but not this call.
-            Err(error) if is_unimplemented(&error) => Ok(self
-                .client
-                .user_list(pb::AuthUserListRequest {})
-                .await
-                .is_ok_and(|list| !list.users.is_empty())),
+            Err(error) if is_unimplemented(&error) => {
+                self.client.user_list(pb::AuthUserListRequest {}).await.map(|list| !list.users.is_empty())
+            }
+            answer => answer.map(|status| status.enabled),
+        };
+        match answer {
+            Err(error) if is_unimplemented(&error) => Ok(false),
             Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(true),
-            Err(error) => Err(failed(error)),
+            answer => answer.map_err(failed),
         }
     }
 
