@@ -2,11 +2,13 @@
 //!
 //! The member runs on its own thread ([`learner`]), restrained by `mainstay_server::program::trial`. This thread adds it
 //! after the checks of [`admission`], watches it, and removes it, whatever ends it. The removal comes before the
-//! member's stop: if it was promoted, the quorum may need it for that.
+//! member's stop: if it was promoted, the quorum may need it for that. Between the member's start and its removal,
+//! this thread touches no [`disk`].
 
 mod admission;
 mod cluster;
 mod compare;
+mod disk;
 mod learner;
 mod observe;
 mod options;
@@ -36,15 +38,22 @@ use usertext::escape::shell_path;
 pub use self::options::split;
 use self::{
     cluster::Cluster,
+    disk::Keeper,
     learner::Learner,
     options::Options,
-    record::{Directory, Ending, Record, Verdict},
+    record::{Directory, Ending, Record, Verdict, WITHOUT_RECORD},
 };
 
 /// Interval between two looks at the signals, the member's role and the free space.
 const GUARD_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a message may take. Standard error may be a file on a disk that hangs.
+const TELL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long `trial remove` waits for the record.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The exit code for a difference, which other commands have for an unhealthy cluster.
 const DIFFERENT: u8 = 3;
+/// Said before the files are closed, which takes as long as the disk needs.
+const HAS_LEFT: &str = "The trial has left the cluster.";
 
 /// Starts the process's log.
 pub type StartLog = fn(&config::Log) -> io::Result<()>;
@@ -87,28 +96,33 @@ pub fn run(flags: &cmdline::Flags, mut settings: Settings, start_log: StartLog) 
     record.is_member = true;
     record.ending = None;
     record.database_remarks = None;
+    record.interval_seconds = options.compare_every.as_secs_f64();
     directory.save(&record)?;
 
-    let mut start = || {
+    let mut enter = || {
         if !resumes {
+            record.counted_to = None;
             let members = runtime.block_on(cluster.enter(&mut record))?;
             directory.save(&record)?;
             directory.remove_data()?;
             member::set_members(&mut settings, &members)?;
         }
-        Learner::start(settings.clone())
+        anyhow::Ok(())
     };
-    let (learner, ending) = match start() {
+    let entered = enter();
+    let keeper =
+        Keeper::start(directory, record.db_bytes).with_context(|| still_a_member(&options.data_dir))?;
+    let (learner, ending) = match entered.and_then(|()| Learner::start(settings.clone())) {
         Ok(learner) => {
             tell(&format!(
-                "Running. `mainstay trial report --data-dir {}` shows the results so far; Ctrl-C ends the trial.",
+                "Running as member {:x}. `mainstay trial report --data-dir {}` shows the results so far; Ctrl-C ends the trial.",
+                record.member.unwrap_or_default(),
                 shell_path(&options.data_dir)
             ));
-            let guard = guard(&learner, &is_stopped, &options, record.db_bytes);
             let ending = runtime.block_on(async {
                 tokio::select! {
-                    ending = guard => ending,
-                    ending = observe::run(&learner, &mut cluster, &mut record, &directory, &options) => ending,
+                    ending = guard(&learner, &keeper, &is_stopped, &options) => ending,
+                    ending = observe::run(&learner, &mut cluster, &mut record, &keeper, &options) => ending,
                 }
             });
             (Some(learner), ending)
@@ -117,6 +131,10 @@ pub fn run(flags: &cmdline::Flags, mut settings: Settings, start_log: StartLog) 
     };
     let votes = |own: &Learner| own.votes() || ending == Ending::Promoted && own.failure().is_none();
     let left = runtime.block_on(cluster.leave(&record, || learner.as_ref().is_some_and(votes)));
+    if left.is_ok() {
+        tell(HAS_LEFT);
+    }
+    let directory = keeper.stop();
     let has_served = learner.as_ref().is_some_and(|learner| learner.handle().is_some());
     drop(learner);
     if left.is_ok() && matches!(ending, Ending::Failed(_)) {
@@ -157,21 +175,37 @@ pub fn report(flags: &cmdline::Flags) -> Result<ExitCode> {
     Ok(if is_left_over { ExitCode::FAILURE } else { exit_code(&record) })
 }
 
-/// `mainstay trial remove`: ends a trial that was killed.
+/// `mainstay trial remove`: takes a trial out of its cluster, whether it was killed, hangs or runs.
 ///
 /// # Errors
-/// Fails if the trial runs, or if the cluster does not confirm that it is gone.
+/// Fails if the cluster does not confirm that it is gone.
 pub fn remove(flags: &cmdline::Flags) -> Result<ExitCode> {
     let options = Options::of(flags)?;
-    Record::require(&options.data_dir)?;
-    let directory = Directory::lock(&options.data_dir)?;
-    let mut record = Record::require(&options.data_dir)?;
+    let dir = options.data_dir.clone();
+    let read = disk::within(READ_TIMEOUT, move || {
+        Record::require(&dir)?;
+        anyhow::Ok((Directory::try_lock(&dir)?, Record::require(&dir)?))
+    });
+    let (directory, mut record) =
+        read.with_context(|| format!("{} does not respond. {WITHOUT_RECORD}", options.data_dir.display()))??;
     let mut access = options.access(record.access.tls())?;
     access.endpoints.append(&mut record.access.endpoints);
     record.access = access;
     let mut cluster = Cluster::new(&record, options.login.clone());
     let seat =
         event_loop()?.block_on(cluster.leave(&record, || false)).context("the trial was not removed")?;
+    let Some(directory) = directory else {
+        ensure!(
+            seat.is_some() || record.member.is_some(),
+            "the trial is starting: stop it with SIGTERM or Ctrl-C"
+        );
+        tell(&format!("{HAS_LEFT} Its process ends when it notices that."));
+        if options.is_json {
+            print_report(&Record { is_member: false, ..record }, true, &options);
+        }
+        return Ok(ExitCode::SUCCESS);
+    };
+    tell(HAS_LEFT);
     record.is_member = false;
     if seat.is_some_and(|seat| !seat.is_learner) {
         record.ending = Some(Ending::Promoted);
@@ -182,10 +216,9 @@ pub fn remove(flags: &cmdline::Flags) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns as soon as the trial must end. `db_bytes` is the size of the voters' databases at the start.
-async fn guard(learner: &Learner, is_stopped: &AtomicBool, options: &Options, db_bytes: u64) -> Ending {
+/// Returns as soon as the trial must end.
+async fn guard(learner: &Learner, keeper: &Keeper, is_stopped: &AtomicBool, options: &Options) -> Ending {
     let begun = Instant::now();
-    let database = options.data_dir.join("member/snap/db");
     loop {
         if let Some(why) = learner.failure() {
             return Ending::Failed(why);
@@ -197,9 +230,8 @@ async fn guard(learner: &Learner, is_stopped: &AtomicBool, options: &Options, db
         {
             return Ending::Stopped;
         }
-        let db_bytes = database.metadata().map_or(db_bytes, |file| file.len().max(db_bytes));
-        if admission::free_bytes(&options.data_dir).is_ok_and(|free| free < admission::kept_free(db_bytes)) {
-            return Ending::LowSpace;
+        if let Some(ending) = keeper.ending() {
+            return ending;
         }
         tokio::time::sleep(GUARD_INTERVAL).await;
     }
@@ -265,6 +297,6 @@ fn print_report(record: &Record, is_running: bool, options: &Options) {
 
 /// Writes a line to standard error. It may quote a server.
 fn tell(text: &str) {
-    let _ = io::stderr()
-        .write_all(usertext::escape::controls(format!("{}\n", usertext::secret::scrub(text))).as_bytes());
+    let line = usertext::escape::controls(format!("{}\n", usertext::secret::scrub(text)));
+    disk::within(TELL_TIMEOUT, move || io::stderr().write_all(line.as_bytes()).is_ok());
 }

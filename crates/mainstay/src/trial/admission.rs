@@ -110,6 +110,8 @@ async fn check_cluster(cluster: &mut Cluster, record: &mut Record) -> Result<Vec
             "this is the etcd of {name}, which promotes every learner to a voter. Restore a snapshot of it on another machine, and try Mainstay on that copy"
         );
     }
+    // A cluster that does not tell may have users.
+    record.has_users = !client.auth_status(pb::AuthStatusRequest {}).await.is_ok_and(|auth| !auth.enabled);
     record.db_bytes = 0;
     for voter in &members {
         let name = &voter.name;
@@ -123,12 +125,13 @@ async fn check_cluster(cluster: &mut Cluster, record: &mut Record) -> Result<Vec
         );
         ensure!(
             remarks::release(&status.version) >= Some(OLDEST),
-            "{name} runs etcd {}: upgrade to 3.5.26 or later first",
+            "{name} runs etcd {}: upgrade to the newest 3.5 first",
             status.version
         );
         record.db_bytes = record.db_bytes.max(status.db_size.unsigned_abs());
         let noted = record.voters.entry(format!("{:x}", voter.id)).or_default();
-        noted.remarks = remarks::of_voter(name, status, cluster.metrics(&reached.endpoint).await.as_ref());
+        let page = cluster.metrics(&reached.endpoint).await;
+        noted.remarks = remarks::of_voter(name, status, page.as_ref(), record.has_users);
         noted.name.clone_from(name);
         noted.version.clone_from(&status.version);
         noted.endpoint = Some(reached.endpoint);
@@ -204,7 +207,7 @@ fn choose_address(settings: &mut Settings, endpoints: &[String], voters: &[pb::M
 
 /// Checks that the trial can listen, and that what is sent to it cannot reach a voter instead.
 fn check_address(settings: &Settings, voters: &[pb::Member]) -> Result<()> {
-    const CURE: &str = "leave out the voter's addresses, or give the trial its own";
+    const CURE: &str = "leave out the voter's addresses, or give the trial its own; with --config-file, only that file counts";
     let is_here = |address: SocketAddr| UdpSocket::bind((address.ip(), 0)).is_ok();
     let own: Vec<SocketAddr> = settings.cluster.advertise_peer.iter().flat_map(addresses).collect();
     for voter in voters {

@@ -18,6 +18,8 @@ const POLL: Duration = Duration::from_millis(50);
 const SETTLE: Duration = Duration::from_secs(1);
 
 pub(super) struct Compared {
+    /// The hashes cover the history after this revision.
+    pub(super) compacted: i64,
     pub(super) revision: i64,
     pub(super) difference: Option<Difference>,
 }
@@ -52,21 +54,25 @@ pub(super) async fn with(
     revision: i64,
     spent: &mut Duration,
 ) -> Result<Compared> {
-    let (ours, theirs) = pair(voter, own, revision, spent).await?;
-    let mut is_equal = ours == theirs;
-    if !is_equal {
+    let (mut ours, mut theirs) = pair(voter, own, revision, spent).await?;
+    if ours != theirs {
         tokio::time::sleep(SETTLE).await;
-        let again = pair(voter, own, ours.revision, spent).await;
-        is_equal = again.is_ok_and(|(one, other)| one == other && one.is_comparable(ours));
+        let compacted = theirs.compacted;
+        let again = pair(voter, own, revision, spent).await;
+        (ours, theirs) = again.context("the hashes differed, and could not be taken again")?;
+        ensure!(
+            ours != theirs || theirs.compacted == compacted,
+            "the hashes differed before a compaction, but not after it"
+        );
     }
-    let difference = (!is_equal).then(|| Difference {
+    let difference = (ours != theirs).then(|| Difference {
         time: backup::clock().to_string(),
         revision: ours.revision,
         compact_revision: ours.compacted,
         own_hash: ours.sum,
         voter_hash: theirs.sum,
     });
-    Ok(Compared { revision: ours.revision, difference })
+    Ok(Compared { compacted: ours.compacted, revision: ours.revision, difference })
 }
 
 /// The trial's hash and the voter's, which are comparable.

@@ -13,9 +13,10 @@ use proto::etcdserverpb as pb;
 use super::{
     cluster::Cluster,
     compare,
+    disk::Keeper,
     learner::Learner,
     options::Options,
-    record::{Directory, Ending, Record},
+    record::{Ending, Record, Verdict},
     remarks, tell,
     usage::Sample,
 };
@@ -54,7 +55,7 @@ pub(super) async fn run(
     learner: &Learner,
     cluster: &mut Cluster,
     record: &mut Record,
-    directory: &Directory,
+    keeper: &Keeper,
     options: &Options,
 ) -> Ending {
     let mut observer =
@@ -63,6 +64,7 @@ pub(super) async fn run(
     let mut told = None;
     loop {
         let own = learner.handle();
+        observer.record.seconds = seconds + begun.elapsed().as_secs_f64();
         let round = observer.round(own.as_ref()).await;
         if let Ok(Some(ending)) = round {
             return ending;
@@ -70,11 +72,7 @@ pub(super) async fn run(
         let record = &mut *observer.record;
         record.obstacle = round.err().map(|error| format!("{error:#}"));
         record.seconds = seconds + begun.elapsed().as_secs_f64();
-        if record.obstacle.is_none() && record.voters.values().any(|voter| voter.obstacle.is_none()) {
-            record.unhindered_at = record.seconds;
-        }
-        let saved = directory.save(observer.record);
-        let trouble = saved.err().map(|error| format!("{error:#}")).or(observer.record.obstacle.clone());
+        let trouble = keeper.save(record).or(record.obstacle.clone());
         if begun.elapsed() > SILENCE_MAX && trouble != told {
             trouble.iter().for_each(|why| tell(&format!("Warning: {why}")));
             told = trouble;
@@ -93,7 +91,7 @@ pub(super) async fn renew_remarks(cluster: &mut Cluster, record: &mut Record) {
             && let Ok(reached) = cluster.reach(&member).await
         {
             let page = cluster.metrics(&reached.endpoint).await;
-            voter.remarks = remarks::of_voter(&member.name, &reached.status, page.as_ref());
+            voter.remarks = remarks::of_voter(&member.name, &reached.status, page.as_ref(), record.has_users);
         }
     }
 }
@@ -136,12 +134,16 @@ impl Observer<'_> {
     async fn visit(&mut self, member: &pb::Member, own: &NodeHandle, compaction: Option<i64>) -> Result<()> {
         let reached = self.cluster.reach(member).await?;
         let page = self.cluster.metrics(&reached.endpoint).await;
+        // What the cluster has now may have come with the copy.
+        self.record.counted_to.get_or_insert(reached.status.header.unwrap_or_default().revision);
+        let is_outdated = self.record.verdict() == Verdict::Outdated;
         let visit = self.visits.entry(member.id).or_default();
         let voter = self.record.voters.entry(format!("{:x}", member.id)).or_default();
         voter.name.clone_from(&member.name);
         voter.version.clone_from(&reached.status.version);
         voter.endpoint = Some(reached.endpoint);
-        voter.remarks = remarks::of_voter(&member.name, &reached.status, page.as_ref());
+        voter.remarks =
+            remarks::of_voter(&member.name, &reached.status, page.as_ref(), self.record.has_users);
         page.iter().for_each(|page| voter.usage.add(&mut visit.sample, page));
         if visit.due.is_some_and(|due| Instant::now() < due) {
             return Ok(());
@@ -150,12 +152,14 @@ impl Observer<'_> {
             0
         } else {
             match compaction.filter(|revision| page.as_ref().is_some_and(|page| has_hash(page, *revision))) {
-                Some(revision) if revision == visit.compaction => return Ok(()),
-                Some(revision) => revision,
+                Some(revision) if revision != visit.compaction => revision,
+                Some(_) if !is_outdated => return Ok(()),
                 None if page.is_none() => {
                     bail!("its database is above --scan-up-to, and it shows no metrics")
                 }
-                None => bail!("its database is above --scan-up-to, so the trial waits for a compaction"),
+                Some(_) | None => {
+                    bail!("its database is above --scan-up-to, so the trial waits for a compaction")
+                }
             }
         };
         visit.compaction = revision;
@@ -163,7 +167,7 @@ impl Observer<'_> {
         let compared = compare::with(&reached.client, own, revision, &mut spent).await;
         let interval = if compared.is_ok() { self.options.compare_every } else { Duration::ZERO };
         visit.due = Some(Instant::now() + interval.max(spent * REST_FACTOR));
-        let compare::Compared { revision, difference } = compared?;
+        let compare::Compared { compacted, revision, difference } = compared?;
         voter.obstacle = None;
         let count = if difference.is_some() { &mut voter.different } else { &mut voter.equal };
         *count += 1;
@@ -172,8 +176,7 @@ impl Observer<'_> {
             tell(&format!("At revision {revision}, the trial's data {result} that of {}.", member.name));
         }
         voter.first_difference = voter.first_difference.take().or(difference);
-        let (lowest, highest) = self.record.revisions.unwrap_or((revision, revision));
-        self.record.revisions = Some((lowest.min(revision), highest.max(revision)));
+        self.record.note_comparison(compacted, revision);
         self.record.compared_at = Some(backup::clock().to_string());
         Ok(())
     }

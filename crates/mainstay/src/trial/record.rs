@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use mainstay_server::program::trial::RECORD;
 use proto::etcdserverpb as pb;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,9 @@ use vfs::{Disk, RealDisk};
 use super::{remarks::Remark, usage::Usage};
 
 /// Longer than two compactions of Kubernetes, for which a large database may wait.
-const HINDERED_SECONDS_MAX: f64 = 900.0;
+const UNCOMPARED_SECONDS_MAX: f64 = 900.0;
+/// A trial has no name until it has caught up.
+pub(super) const WITHOUT_RECORD: &str = "`mainstay member list` shows the trial's id and peer URL, and `mainstay member remove ID` frees its seat";
 /// How often the lock is tried. A report holds it for a moment.
 const LOCK_ATTEMPTS: u32 = 10;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
@@ -35,8 +37,21 @@ pub(super) struct Record {
     pub(super) ending: Option<Ending>,
     /// The time that it has run, over all starts.
     pub(super) seconds: f64,
-    /// The value of `seconds` after the last round in which nothing kept it from comparing.
-    pub(super) unhindered_at: f64,
+    /// The value of `seconds` at the last comparison. Records of earlier releases have the other name.
+    #[serde(rename = "unhindered_at")]
+    pub(super) compared_after: f64,
+    /// `--compare-every`.
+    #[serde(default)]
+    pub(super) interval_seconds: f64,
+    /// The revisions that the trial has applied itself, and that a comparison has covered.
+    #[serde(default)]
+    pub(super) writes: u64,
+    /// The newest revision that is in `writes`, or that came with the copy of the database.
+    #[serde(default)]
+    pub(super) counted_to: Option<i64>,
+    /// Whether authentication was on when it joined.
+    #[serde(default)]
+    pub(super) has_users: bool,
     /// The size of the largest database of a voter.
     pub(super) db_bytes: u64,
     /// The lowest and the highest revision of a comparison.
@@ -104,6 +119,7 @@ pub(super) enum Ending {
     Removed,
     Promoted,
     LowSpace,
+    DiskStalled,
     Failed(String),
 }
 
@@ -112,7 +128,7 @@ pub(super) enum Ending {
 pub(super) enum Verdict {
     Equal,
     Different,
-    /// It was equal, but comparisons have not been possible for a while.
+    /// It was equal, but nothing has been compared for a while.
     Outdated,
     NotCompared,
 }
@@ -123,21 +139,15 @@ impl Record {
         match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
-            Ok(bytes) => serde_json::from_slice(&bytes).map(Some).with_context(|| {
-                format!(
-                    "{} is damaged; `mainstay member remove mainstay-trial` works without it",
-                    path.display()
-                )
-            }),
+            Ok(bytes) => serde_json::from_slice(&bytes)
+                .map(Some)
+                .with_context(|| format!("{} is damaged. {WITHOUT_RECORD}", path.display())),
         }
     }
 
     pub(super) fn require(dir: &Path) -> Result<Record> {
         Record::read(dir)?.with_context(|| {
-            format!(
-                "there is no trial in {}. If its directory is lost, `mainstay member remove mainstay-trial` frees its seat",
-                dir.display()
-            )
+            format!("there is no trial in {}. If its directory is lost, {WITHOUT_RECORD}", dir.display())
         })
     }
 
@@ -156,7 +166,7 @@ impl Record {
         if self.voters.values().any(|voter| voter.different > 0) {
             Verdict::Different
         } else if self.voters.values().any(|voter| voter.equal > 0) {
-            if self.seconds - self.unhindered_at > HINDERED_SECONDS_MAX {
+            if self.seconds - self.compared_after > UNCOMPARED_SECONDS_MAX.max(2.0 * self.interval_seconds) {
                 Verdict::Outdated
             } else {
                 Verdict::Equal
@@ -164,6 +174,16 @@ impl Record {
         } else {
             Verdict::NotCompared
         }
+    }
+
+    /// Notes a comparison of the history after `compacted`, up to `revision`.
+    pub(super) fn note_comparison(&mut self, compacted: i64, revision: i64) {
+        let counted_to = self.counted_to.unwrap_or(revision);
+        self.writes += u64::try_from(revision - counted_to.max(compacted)).unwrap_or(0);
+        self.counted_to = Some(counted_to.max(revision));
+        let (lowest, highest) = self.revisions.unwrap_or((revision, revision));
+        self.revisions = Some((lowest.min(revision), highest.max(revision)));
+        self.compared_after = self.seconds;
     }
 
     /// Whether the data is needed to find out what went wrong.
@@ -217,21 +237,31 @@ impl Directory {
         File::open(path).is_ok_and(|dir| matches!(dir.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 
+    /// Creates the directory if necessary.
     pub(super) fn lock(path: &Path) -> Result<Directory> {
         let failed = || format!("cannot use {}", path.display());
-        let lock = RealDisk.create_dir_all(path).and_then(|()| File::open(path)).with_context(failed)?;
+        RealDisk.create_dir_all(path).with_context(failed)?;
         path.parent().map_or(Ok(()), |above| vfs::sync_dir_above(&RealDisk, above)).with_context(failed)?;
+        Directory::try_lock(path)?
+            .with_context(|| format!("a trial is already running in {}", path.display()))
+    }
+
+    /// `None` if a trial runs there. Writes nothing.
+    pub(super) fn try_lock(path: &Path) -> Result<Option<Directory>> {
+        let failed = || format!("cannot use {}", path.display());
+        let lock = File::open(path).with_context(failed)?;
         for _ in 0..LOCK_ATTEMPTS {
             match lock.try_lock() {
-                Ok(()) => return Ok(Directory { path: path.to_owned(), _lock: lock }),
+                Ok(()) => return Ok(Some(Directory { path: path.to_owned(), _lock: lock })),
                 Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),
                 Err(TryLockError::Error(error)) => return Err(error).with_context(failed),
             }
         }
-        bail!(
-            "the trial in {} is running: it leaves the cluster when it gets SIGTERM or Ctrl-C",
-            path.display()
-        )
+        Ok(None)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
     }
 
     pub(super) fn save(&self, record: &Record) -> Result<()> {
@@ -252,5 +282,33 @@ impl Directory {
     pub(super) fn close(self, record: &Record) -> Result<()> {
         let removed = if record.is_member || record.is_evidence() { Ok(()) } else { self.remove_data() };
         self.save(record).and(removed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_lasts_only_while_comparisons_go_on() {
+        let mut record = Record { interval_seconds: 300.0, seconds: 100.0, ..Record::default() };
+        record.voters.insert("a".into(), Voter { equal: 1, ..Voter::default() });
+        record.note_comparison(0, 5);
+        for (seconds, interval, verdict) in [
+            (1000.0, 300.0, Verdict::Equal),
+            (1001.0, 300.0, Verdict::Outdated),
+            (4000.0, 3600.0, Verdict::Equal),
+        ] {
+            assert_eq!(Record { seconds, interval_seconds: interval, ..record.clone() }.verdict(), verdict);
+        }
+    }
+
+    #[test]
+    fn a_write_counts_once_and_only_if_a_hash_has_covered_it() {
+        let mut record = Record { counted_to: Some(10), ..Record::default() };
+        for (compacted, revision, writes) in [(0, 8, 0), (0, 15, 5), (0, 15, 5), (0, 12, 5), (100, 103, 8)] {
+            record.note_comparison(compacted, revision);
+            assert_eq!(record.writes, writes);
+        }
     }
 }

@@ -26,10 +26,23 @@ pub(super) fn release(version: &str) -> Option<[u64; 3]> {
     Some([numbers.next()??, numbers.next()??, numbers.next()??])
 }
 
-pub(super) fn of_voter(name: &str, status: &pb::StatusResponse, page: Option<&Metrics>) -> Vec<Remark> {
+pub(super) fn of_voter(
+    name: &str,
+    status: &pb::StatusResponse,
+    page: Option<&Metrics>,
+    has_users: bool,
+) -> Vec<Remark> {
     let mut found = Vec::new();
     let version = &status.version;
-    if release(version) < Some(MEMBERS_RIGHT_FROM) {
+    let minor = release(version).map_or(0, |[_, minor, _]| minor);
+    found.extend(etcdutl::version_warning(minor).map(|text| remark("surprise", text)));
+    let needed = etcdutl::release_for_users(minor).filter(|_| has_users);
+    if let Some([_, _, patch]) = needed.filter(|least| release(version) < Some(*least)) {
+        let text = format!(
+            "{name} runs etcd {version}, which stores some writes of users that Mainstay refuses: upgrade to 3.{minor}.{patch} or later"
+        );
+        found.push(remark("blocks", text));
+    } else if release(version) < Some(MEMBERS_RIGHT_FROM) {
         let text = format!(
             "{name} runs etcd {version}, whose database may list the wrong members: upgrade to 3.5.26 or later"
         );

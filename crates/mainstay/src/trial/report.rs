@@ -28,6 +28,9 @@ fn remarks(record: &Record) -> BTreeSet<Remark> {
         (Verdict::NotCompared | Verdict::Outdated, _) => {
             Some(("surprise", "the current data has not been compared"))
         }
+        (Verdict::Equal, _) if record.writes == 0 => {
+            Some(("surprise", "no write has been compared, only the copy of the database"))
+        }
         (Verdict::Equal, _) => None,
     };
     let of_voters = record.voters.values().flat_map(|voter| &voter.remarks);
@@ -45,6 +48,7 @@ pub(super) fn json(record: &Record, is_running: bool) -> String {
         "member": record.member.map(|id| format!("{id:x}")),
         "seconds": record.seconds,
         "revisions": record.revisions,
+        "writes": record.writes,
         "compared_at": record.compared_at,
         "obstacle": record.obstacle,
         "usage": record.usage,
@@ -110,6 +114,7 @@ fn state(record: &Record, is_running: bool, dir: &Path) -> String {
         Some(Ending::Removed) => "removed by another program".to_owned(),
         Some(Ending::Promoted) => "ENDED, because another program promoted it to a voter".to_owned(),
         Some(Ending::LowSpace) => "ENDED, to leave the rest of the disk to other programs".to_owned(),
+        Some(Ending::DiskStalled) => "ENDED, because its disk did not respond".to_owned(),
         Some(Ending::Failed(why)) => format!("FAILED: {why}"),
     };
     let seat =
@@ -128,7 +133,10 @@ fn data(record: &Record) -> String {
         Verdict::Outdated => format!("NO LONGER COMPARED; it was equal in {all}"),
         Verdict::Different => format!("DIFFERENT in {different}"),
     };
-    format!("{result} of {all} comparisons, at revisions {lowest} to {highest}; the last was at {last}")
+    let writes = record.writes;
+    format!(
+        "{result} of {all} comparisons, at revisions {lowest} to {highest}; writes compared: {writes}; the last was at {last}"
+    )
 }
 
 fn table(record: &Record) -> Vec<String> {

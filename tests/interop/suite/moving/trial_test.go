@@ -30,6 +30,7 @@ type trial struct {
 type report struct {
 	Verdict   string
 	Revisions [2]int64
+	Writes    int
 	Voters    map[string]struct {
 		Equal, Different int
 		Obstacle         string
@@ -148,7 +149,6 @@ func TestTrial(t *testing.T) {
 		access := []string{"--endpoints=https://" + first.Addr, "--cacert", certs.CAFile, "--cert", certs.CertFile, "--key", certs.KeyFile}
 		ok(exec.Command(harness.MustCtl(t, "etcdctl", "3.7"), append(access, "endpoint", "health", "--cluster")...).Output())(t)
 		expect(t, 1, "never becomes a voter", append(access, "member", "promote", "mainstay-trial")...)
-		expect(t, 1, "is running", "trial", "remove", "--data-dir", r.dir)
 		expect(t, 1, "another trial", newTrial(t, first, certs).args...)
 
 		must(t, r.Pause())
@@ -176,7 +176,11 @@ func TestTrial(t *testing.T) {
 			t.Fatal("the trial has not resumed")
 		}
 		must(t, r.Signal(syscall.SIGTERM))
-		r.ends(c, 3, 0, "No problems were found")
+		verdict := "SURPRISE: the cluster's version rises"
+		if strings.HasSuffix(etcd.Label, "3.7") {
+			verdict = "No problems were found"
+		}
+		r.ends(c, 3, 0, verdict)
 		t.Log(r.Log())
 		if _, err := os.Stat(filepath.Join(r.dir, "member")); err == nil {
 			t.Error("the copy of the data is left")
@@ -186,6 +190,10 @@ func TestTrial(t *testing.T) {
 		r.Kill()
 		expect(t, 0, "it is not in the cluster", "trial", "remove", "--data-dir", r.dir)
 		r.ends(c, 3, -1, "")
+
+		r.start().agrees(c)
+		expect(t, 0, "has left the cluster", "trial", "remove", "--data-dir", r.dir)
+		r.ends(c, 3, 1, "removed by another program")
 	})
 }
 
@@ -250,6 +258,7 @@ func TestLargeDatabaseIsNotScanned(t *testing.T) {
 		expect(t, 1, "NOT COMPARED", "trial", "report", "--data-dir", r.dir)
 		compact(t, c)
 		r.await("a comparison", func(now report) bool { return now.Verdict == "equal" })
+		expect(t, 0, "writes compared: 1;", "trial", "report", "--data-dir", r.dir)
 		if _, page := harness.Fetch(t, "http://"+voter.Addr+"/metrics"); !strings.Contains(page, "\netcd_mvcc_hash_rev_duration_seconds_count 0\n") {
 			t.Error("the voter has read its database for a hash")
 		}

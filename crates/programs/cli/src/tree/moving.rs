@@ -64,7 +64,7 @@ static REMOVE: Command<Run> = Command {
     example: "  mainstay trial remove --data-dir /var/lib/trial",
     flags: &[DATA_DIR, JOIN, USER, PASSWORD, CACERT, CERT, KEY, OUTPUT],
     positional: Positional::Never,
-    ..elsewhere!("remove", NO_GROUP, "", "Take a trial that was killed out of its cluster")
+    ..elsewhere!("remove", NO_GROUP, "", "Take a trial out of its cluster, also one that was killed or hangs")
 };
 
 pub(super) static MIGRATE: Command<Run> = Command {
