@@ -119,7 +119,7 @@ fn run_scripts(scripts: &[&str], call: &str, files: &[(&str, &str)]) -> (bool, S
         }
     "#;
     let root = tempfile::tempdir().unwrap();
-    for (path, text) in [("run/systemd/system", ""), ("etc/default/etcd", "")].iter().chain(files) {
+    for (path, text) in [("run/systemd/system/any", ""), ("etc/default/etcd", "")].iter().chain(files) {
         let path = root.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();

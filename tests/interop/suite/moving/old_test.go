@@ -3,6 +3,7 @@ package moving
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -22,9 +24,9 @@ func oldEtcd(t *testing.T, variable string) harness.Binary {
 }
 
 // addAnn adds a user with the password "secret", who has a permission for all keys.
-func addAnn(t *testing.T, server *harness.Server, permission string) {
+func addAnn(t *testing.T, address, permission string) {
 	for _, words := range []string{"role add ann", "role grant-permission ann " + permission + " --from-key \x01", "user add ann:secret", "user grant-role ann ann"} {
-		expect(t, 0, "", slices.Concat([]string{"etcdctl", "--endpoints", server.Addr}, strings.Fields(words))...)
+		expect(t, 0, "", slices.Concat([]string{"etcdctl", "--endpoints", address}, strings.Fields(words))...)
 	}
 }
 
@@ -32,7 +34,7 @@ func addAnn(t *testing.T, server *harness.Server, permission string) {
 func TestBornOnOldEtcd(t *testing.T) {
 	old := oldEtcd(t, "ETCD_3516")
 	cluster := harness.StartCluster(t, []string{"--bcrypt-cost=4", "--auth-token-ttl=2", "--election-timeout=3000"}, old, old, old)
-	addAnn(t, cluster.Members[0], "readwrite")
+	addAnn(t, cluster.Members[0].Addr, "readwrite")
 	enableUsers(t, cluster.Members[0].Client(t))
 	as := func(user string, member int, words ...string) []string {
 		return append(words, "--endpoints", cluster.Members[member].Addr, "--user", user+":secret")
@@ -98,10 +100,17 @@ func TestBornOnOldEtcd(t *testing.T) {
 
 // TestCopyWithFewRights has an etcd that cannot say whether authentication is on, and a user who may not list users.
 func TestCopyWithFewRights(t *testing.T) {
-	source := harness.Start(t, oldEtcd(t, "ETCD_34"), harness.Options{})
-	c := source.Client(t)
+	// etcd 3.4 lacks some flags of the harness.
+	etcd, ports := oldEtcd(t, "ETCD_34"), ok(starter.FreePorts(2))(t)
+	source := fmt.Sprint("127.0.0.1:", ports[0])
+	server := starter.Run(t, exec.Command(etcd.Path, "--data-dir", t.TempDir(), "--listen-client-urls=http://"+source,
+		"--advertise-client-urls=http://"+source, fmt.Sprint("--listen-peer-urls=http://127.0.0.1:", ports[1])))
+	must(t, server.Await(t.Context(), limit, starter.Listens("tcp", source)))
+	c := ok(harness.Dial(source))(t)
+	defer c.Close()
+	put(t, c, "k", "v")
 	from := func(flags ...string) []string {
-		return append([]string{"migrate", "from", source.Addr, "--data-dir", t.TempDir(), "--quiet-for=0s"}, flags...)
+		return append([]string{"migrate", "from", source, "--data-dir", t.TempDir(), "--quiet-for=0s"}, flags...)
 	}
 	expect(t, 0, "copied and verified", from()...)
 	addAnn(t, source, "read")

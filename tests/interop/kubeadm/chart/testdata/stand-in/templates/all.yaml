@@ -77,7 +77,7 @@ spec:
           securityContext:
             {runAsUser: 1001, runAsGroup: 1001, runAsNonRoot: true, privileged: false, allowPrivilegeEscalation: false,
              readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}, seccompProfile: {type: RuntimeDefault}, seLinuxOptions: {}}
-          resources: {limits: {memory: 384Mi, ephemeral-storage: 2Gi}, requests: {ephemeral-storage: 50Mi}}
+          resources: {limits: {memory: 384Mi, ephemeral-storage: 2Gi}, requests: {ephemeral-storage: "0"}}
           ports: [{name: client, containerPort: 2379}, {name: peer, containerPort: 2380}]
           readinessProbe: {exec: {command: [/stand-in, check]}, initialDelaySeconds: 6, timeoutSeconds: 15}
           {{- if .Values.removeMemberOnContainerTermination }}
