@@ -199,7 +199,9 @@ pub fn remove(flags: &cmdline::Flags) -> Result<ExitCode> {
             seat.is_some() || record.member.is_some(),
             "the trial is starting: stop it with SIGTERM or Ctrl-C"
         );
-        tell(&format!("{HAS_LEFT} Its process ends when it notices that. If it is frozen, kill it: the leader may wait for its connection."));
+        tell(&format!(
+            "{HAS_LEFT} Its process ends when it notices that. If it is frozen, kill it: the leader may wait for its connection."
+        ));
         if options.is_json {
             print_report(&Record { is_member: false, ..record }, true, &options);
         }

@@ -100,9 +100,10 @@ async fn check_cluster(cluster: &mut Cluster, record: &mut Record) -> Result<Vec
         let what =
             if other.name == doctor::TRIAL_NAME { "another trial" } else { "a learner, or has not started" };
         bail!(
-            "member {0:x} at {1} is {what}. Wait for it; if it is left over, `mainstay member remove {0:x}` removes it",
+            "member {:x} at {} is {what}. Wait for it; if it is left over, `{}` removes it",
             other.id,
-            other.peer_ur_ls.join(",")
+            other.peer_ur_ls.join(","),
+            advice::mainstay!("member remove {:x}", other.id).render(&record.access.for_commands())
         );
     }
     if let Some(name) = promoter(&client, &members).await.map_err(cluster::explain)? {

@@ -19,7 +19,7 @@ use super::{remarks::Remark, usage::Usage};
 /// Longer than two compactions of Kubernetes, for which a large database may wait.
 const UNCOMPARED_SECONDS_MAX: f64 = 900.0;
 /// A trial has no name until it has caught up.
-pub(super) const WITHOUT_RECORD: &str = "`mainstay member list` shows the trial's id and peer URL, and `mainstay member remove ID` frees its seat";
+pub(super) const WITHOUT_RECORD: &str = "`mainstay member list` shows the trial's id and peer URL, and `mainstay member remove ID` frees its seat; give both the cluster's --endpoints";
 /// How often the lock is tried. A report holds it for a moment.
 const LOCK_ATTEMPTS: u32 = 10;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
@@ -78,6 +78,17 @@ pub(super) struct Access {
 }
 
 impl Access {
+    /// What a suggested command needs to reach the same cluster.
+    pub(super) fn for_commands(&self) -> advice::Cluster {
+        let mut cluster = advice::Cluster::default().with_flag("endpoints", &self.endpoints.join(","));
+        for (flag, file) in [("cacert", &self.ca), ("cert", &self.cert), ("key", &self.key)] {
+            if let Some(file) = file {
+                cluster = cluster.with_flag(flag, &file.to_string_lossy());
+            }
+        }
+        cluster
+    }
+
     pub(super) fn tls(&self) -> client::Tls {
         let Access { ca, cert, key, skip_verify, .. } = self.clone();
         client::Tls { ca, cert, key, skip_verify, server_name: None }

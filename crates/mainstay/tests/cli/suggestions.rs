@@ -14,10 +14,9 @@ const TYPED: [&str; 4] =
     ["programs/cli/src", "operations", "mainstay-server/src/findings", "server/webpage/assets"];
 
 /// Parts of those that still have some.
-const UNCONVERTED: [&str; 6] = [
+const UNCONVERTED: [&str; 5] = [
     "commands/backup/restore",
     "commands/backup/undo/",
-    "commands/migrate",
     "commands/recover/steps",
     "commands/transfer",
     "operations/backup/",

@@ -200,6 +200,9 @@ async fn not_found(member: &pb::Member, is_shared: bool) -> Absence {
     let why = match member.client_ur_ls.first() {
         Some(url) if is_shared => format!("another member has its client URL {url}, too"),
         Some(url) => return Cause::Unreachable.because(format!("another member answers at {url}")),
+        None if member.is_learner && member.name.is_empty() => {
+            format!("it is a learner at {} that has not caught up yet", member.peer_ur_ls.join(","))
+        }
         // etcd up to 3.5.19 has not stored client URLs in its database, so a member that runs may lack them.
         None => "the cluster lists no client URL for it".to_owned(),
     };

@@ -76,7 +76,7 @@ func TestTrialOnHungDisk(t *testing.T) {
 		"remove": func(r *trial, _ *harness.Server) { expect(r.t, 0, "has left", "trial", "remove", "--data-dir", r.dir) },
 		"by-id": func(r *trial, voter *harness.Server) {
 			id := fmt.Sprintf("%x", learner(r.t, voter.Client(r.t)).ID)
-			expect(r.t, 0, id, "member", "list", "--endpoints", voter.Addr)
+			expect(r.t, 1, "the learner "+id+" at http://", "member", "remove", "mainstay-trial", "--yes", "--endpoints", voter.Addr)
 			expect(r.t, 0, "", "member", "remove", id, "--yes", "--endpoints", voter.Addr)
 		},
 		"unattended": nil,

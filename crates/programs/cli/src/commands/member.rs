@@ -81,6 +81,15 @@ fn no_member(word: &str) -> Failed {
     Failed::new(format!("there is no member {word:?}")).next(mainstay!("member list"))
 }
 
+/// A learner gets its name only when it has caught up, so the user may mean one of those without a name.
+fn with_nameless(mut failed: Failed, members: &[pb::Member]) -> Failed {
+    for learner in members.iter().filter(|member| member.is_learner && member.name.is_empty()) {
+        let urls = output::shown(learner.peer_ur_ls.join(",").as_bytes());
+        failed.what = format!("{}; the learner {:x} at {urls} has no name yet", failed.what, learner.id);
+    }
+    failed
+}
+
 /// The member with this id or name. A member that has not started has no name yet, so its host name is used.
 fn called(members: &[pb::Member], word: &str) -> Done<Option<pb::Member>> {
     let id = u64::from_str_radix(word, 16).ok();
@@ -219,7 +228,7 @@ pub(crate) async fn remove(context: Context) -> Done {
             output::eprint_text(&format!("there is no member {word:?}, so none was removed\n"));
             return Ok(());
         }
-        None => return Err(no_member(word)),
+        None => return Err(with_nameless(no_member(word), &members)),
     };
     let voters = members.iter().filter(|member| !member.is_learner).count();
     let left = voters - usize::from(!member.is_learner);

@@ -8,6 +8,7 @@ mod staged;
 
 use std::time::{Duration, Instant};
 
+use advice::{Cluster, local, mainstay};
 use client::{Client, Settings};
 use cmdline::typed::{Bool, Period};
 use serde_json::json;
@@ -98,15 +99,18 @@ pub(crate) async fn run(context: Context) -> Done {
     );
     let quota =
         if bytes > LARGE_BYTES { format!(" --quota-backend-bytes {}", 2 * bytes) } else { String::new() };
-    let plain = format!(
-        "revision {revision}: {} copied and verified, {} with a lease; the next revision is {}\n\
-         start it:  mainstay server --name {} --data-dir {}{quota}{} ...\n",
-        output::count(copied.keys, "key"),
-        copied.leased,
-        raised_to + 1,
+    let start = local!(
+        "server --name {} --data-dir {}{quota}{} ...",
         quoted(&member.name),
         quoted(&member.data_dir),
         encryption::key_flags(&context)
+    );
+    let plain = format!(
+        "revision {revision}: {} copied and verified, {} with a lease; the next revision is {}\n\
+         start it:  {start}\n",
+        output::count(copied.keys, "key"),
+        copied.leased,
+        raised_to + 1,
     );
     output::one(context.format, row, plain)
 }
@@ -136,12 +140,12 @@ async fn connect(context: &Context) -> Done<Source> {
     let patient = Settings { request_timeout: Some(timeout), ..settings };
     let source = Source::new(Client::open(&patient).await.map_err(source::failed)?).await?;
     if !context.flags.get(WITHOUT_USERS) && source.has_users().await? {
+        let at = Cluster::default().with_flag("endpoints", &patient.endpoints.join(","));
+        let save = mainstay!("etcdctl snapshot save FILE").render(&at);
         return Err(Failed::new(
             "the source has users, whose passwords cannot be read: the copy would be open to every client",
         )
-        .next(
-            "`mainstay etcdctl snapshot save FILE` and a restore, which keep the users; or --without-users",
-        ));
+        .next(format!("`{save}` as root, and a restore, which keep the users; or --without-users")));
     }
     Ok(source)
 }
