@@ -86,8 +86,13 @@ func TestBornOnOldEtcd(t *testing.T) {
 		expect(t, 0, "at least etcd 3.5.30", "migrate", "check", cluster.Members[i].DataDir)
 		cluster.Revive(i, held)
 		writeAndRead(i)
-		await(t, "a healthy status", func() bool {
-			out, _ := command(t, as("root", i, "status")...).Output()
+		// It may know no client URL of the others. They are then unknown, and not down.
+		if out, _ := command(t, as("root", i, "status")...).CombinedOutput(); strings.Contains(string(out), "recover plan") {
+			t.Fatalf("%s", out)
+		}
+		all := strings.Join([]string{cluster.Members[0].Addr, cluster.Members[1].Addr, cluster.Members[2].Addr}, ",")
+		await(t, "a status of all members", func() bool {
+			out, _ := command(t, "status", "--endpoints", all, "--user=root:secret").Output()
 			return strings.Contains(string(out), "3/3 members")
 		})
 	}
