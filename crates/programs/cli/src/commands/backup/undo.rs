@@ -252,6 +252,15 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
     let mut needs = Needs::default();
     for write in changes.pending() {
         let write = write?;
+        if write.value.as_deref().is_some_and(is_being_deleted) {
+            let key = shown(&write.key);
+            return Err(Failed::new(format!(
+                "not done: Kubernetes was already deleting {key}, and would do so again"
+            ))
+            .next(
+                "--before with the revision at which `mainstay history` first shows its deletionTimestamp",
+            ));
+        }
         write.value.iter().for_each(|value| server.add(&mut needs, &write.key, value));
     }
     let store = Store { client: &client, prefixes: &undo.prefixes };
@@ -288,6 +297,11 @@ async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Opt
         undo.abandon(&client).await?;
     }
     Ok(Some(Confirmed { client, changes, findings, goal }))
+}
+
+fn is_being_deleted(value: &[u8]) -> bool {
+    let crate::kubernetes::Decoded::Object(object) = crate::kubernetes::decode(value) else { return false };
+    serde_json::json!(object)["metadata"]["deletionTimestamp"].is_string()
 }
 
 async fn room(context: &Context, client: &Client, changes: &Changes) -> Done<Verdict> {
