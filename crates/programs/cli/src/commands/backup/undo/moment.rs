@@ -179,7 +179,7 @@ async fn before_last_deletion(context: &mut Context, prefixes: &[Vec<u8>]) -> Do
     // Going on to an older one would make a repeated command bring back more each time.
     if let Some(older) = deletions.find(|incident| !incident.missing.is_empty()) {
         output::eprint_text(&format!(
-            "For earlier deletions too, add their revision: --before {} --only deleted\n",
+            "Only after this undo, bring back the deletion before it with --before {} --only deleted\n",
             older.first
         ));
     }
