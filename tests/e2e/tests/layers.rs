@@ -43,13 +43,14 @@ const FLOORS: [(&str, &[&str]); 12] = [
             "load-client",
         ],
     ),
-    ("crates/operations", &["discovery", "keysource", "snapshots", "backup", "doctor", "survey"]),
+    ("crates/operations", &["discovery", "keysource", "snapshots", "batch", "backup", "doctor", "survey"]),
     ("crates/server", &["config", "node", "peer", "rpc", "webpage", "ui", "traces"]),
     (
         "crates/kubernetes",
         &[
             "kube-json",
             "kube-model",
+            "kube-undo",
             "kube-cel",
             "kube-validation",
             "kube-storage",
@@ -104,10 +105,12 @@ const DETERMINISTIC: [&str; 16] = [
 ];
 
 /// Modules of other crates that must be deterministic.
-const DETERMINISTIC_PARTS: [(&str, &str); 8] = [
+const DETERMINISTIC_PARTS: [(&str, &str); 10] = [
     ("os", "prefetch.rs"),
     ("node", "core.rs"),
     ("backup", "decide.rs"),
+    ("backup", "undo/deletions.rs"),
+    ("kube-undo", "plan.rs"),
     ("mainstay-client", "decide.rs"),
     ("mainstay-cache", "history.rs"),
     ("mainstay-controller", "own.rs"),

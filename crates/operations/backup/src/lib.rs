@@ -18,7 +18,7 @@
 //! - **the past**: `backup::past` walks over the full backup and the deltas of a moment, and keeps the wanted keys.
 //!   `backup::history` scans full backups and deltas for the versions of some keys, and builds nothing.
 //! - **undo**: `backup::undo` compares such a state, or one from the cluster's own history, with the cluster, lists the
-//!   differences in a journal, and writes them by compare-and-put.
+//!   differences in a journal, and writes them by compare-and-put. `undo::deletions` finds the deletions in a history.
 //! - **"can I restore?"**: `backup::Inspector` lists and reads a backup target → `decide::coverage` computes the
 //!   answer. `run::monitor` does that at intervals, and restarts the backup writer if backup data was lost.
 //!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,

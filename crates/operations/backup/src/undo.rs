@@ -1,41 +1,43 @@
-//! Writes an earlier state of some keys into a running cluster, from a backup or from the cluster's own history.
+//! Writes an earlier state of some keys into a running cluster: that of a moment, or that before some [`deletions`].
 //!
 //! [`Undo::compare`] lists the differences in a journal, each with the `mod_revision` that the key has in the cluster.
 //! [`Changes::write`] writes a key only if it still has that revision. The guarantee therefore needs no history, so
 //! compactions do not matter, and it also holds for writes that are repeated, delayed, or resumed by [`Undo::resume`].
 //!
-//! The values and the journal are in files. Memory holds the names of the earlier keys, and one batch.
+//! The values and the journal are in files. Memory holds the names of the earlier keys, and one batch. Objects of
+//! Kubernetes have rules of their own: the caller [takes them out](Changes::take_objects).
 
+mod changes;
 mod cluster;
 mod compare;
+pub mod deletions;
 mod earlier;
 mod journal;
 mod released;
 mod sealing;
-mod verify;
-mod write;
 
 use std::{collections::BTreeSet, path::PathBuf};
 
-use bytes::Bytes;
 use client::Client;
-use keyspace::Own;
+use keyspace::{Class, Own, Selection};
 use proto::etcdserverpb as pb;
 use types::KeyRange;
 
-pub use self::compare::range_of;
 pub use self::{
+    changes::{Change, Changes, Pending},
     cluster::{End, Live},
+    compare::range_of,
     earlier::not_in_history,
-    write::{commit, is_rate_limit},
 };
 use self::{
+    deletions::Chosen,
     earlier::{Copied, Earlier},
-    journal::{Entry, Header, Journal},
+    journal::{Header, Journal},
 };
 use crate::{
-    Time, Until,
+    Until,
     error::{Error, Result},
+    history::{Event, Since},
     past::{self, Source},
     private::Private,
 };
@@ -43,26 +45,63 @@ use crate::{
 /// What a journal has in place of a lineage, if the state is not from a backup.
 const OF_SNAPSHOT: &str = "snapshot";
 const OF_CLUSTER: &str = "cluster";
+const OF_DELETIONS: &str = "deletions";
 
-/// What to undo.
-#[derive(Clone, Debug)]
-pub struct Undo {
-    /// Where the state is; `None` for the cluster's own history, which needs a revision.
-    pub source: Option<Source>,
-    /// The state to go back to.
-    pub until: Until,
+/// All that is known of the past: a backup, the cluster's own history, or one after the other.
+pub trait History {
+    /// The error of reading it.
+    type Error: From<Error>;
+
+    /// Calls `visit` with the keys that a range had before `since`, and with all its changes from then on.
+    fn read(
+        &mut self,
+        range: &KeyRange,
+        since: Since,
+        visit: &mut dyn FnMut(Event) -> std::result::Result<(), Self::Error>,
+    ) -> impl Future<Output = std::result::Result<(), Self::Error>>;
+}
+
+/// Which keys to undo.
+#[derive(Clone, Copy)]
+pub struct Undo<'a> {
+    /// The cluster.
+    pub client: &'a Client,
     /// Only keys with one of these prefixes are compared.
-    pub prefixes: Vec<Vec<u8>>,
+    pub prefixes: &'a [Vec<u8>],
     /// Whether the only prefix is a whole key, so that longer keys are not compared.
     pub is_one_key: bool,
     /// Only these kinds of differences are listed.
-    pub actions: Vec<Action>,
+    pub actions: &'a [Action],
     /// Whether to write the keys that are otherwise [`Outcome::LeaseExpired`] or [`Outcome::Leased`].
     pub include_leased: bool,
     /// Whether the backup may belong to another cluster.
     pub other_cluster: bool,
     /// The key that encrypts the names of keys in the journal; `None` leaves them unencrypted.
-    pub key: Option<cipher::KeySource>,
+    pub key: Option<&'a cipher::KeySource>,
+    /// Whether a key with a value is an object of Kubernetes.
+    pub is_object: &'a dyn Fn(&[u8], &[u8]) -> bool,
+}
+
+/// What to go back to.
+#[derive(Clone, Copy, Debug)]
+pub enum Goal<'a> {
+    /// A state of a backup or a snapshot.
+    Stored(&'a Source, Until),
+    /// A revision of the cluster's own history.
+    Revision(i64),
+    /// The versions before some deletions.
+    Versions(&'a Chosen),
+}
+
+/// Where an unfinished undo has read its values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// In a backup.
+    Backup,
+    /// In a snapshot, or at a revision of the cluster.
+    Other,
+    /// In the [`History`].
+    Deletions,
 }
 
 /// The action that restores a key to its earlier state.
@@ -94,49 +133,11 @@ pub enum Outcome {
     LeaseLost,
     /// Skipped: the server refuses a request of this size.
     TooLarge,
-    /// Skipped: the caller has [held it back](Changes::hold_back). The journal does not store this, so a resumed undo
-    /// decides again.
-    HeldBack,
-}
-
-/// A write that is not done yet.
-#[derive(Clone, Debug)]
-pub struct Pending {
-    /// The key.
-    pub key: Bytes,
-    /// `None` if the key is deleted.
-    pub value: Option<Bytes>,
-    /// Whether the key does not exist now.
-    pub is_new: bool,
-    /// Whether it is written with a lease.
-    pub is_leased: bool,
-}
-
-/// A key that differs.
-#[derive(Clone, Debug)]
-pub struct Change {
-    /// The key.
-    pub key: Bytes,
-    /// The action that restores it.
-    pub action: Action,
-    /// Whether the action was carried out.
-    pub outcome: Outcome,
-}
-
-/// The number of differences for each action and outcome.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Totals([[u64; Outcome::HeldBack as usize + 1]; journal::ACTIONS.len()]);
-
-impl Totals {
-    /// The number with this action and outcome.
-    pub fn of(&self, action: Action, outcome: Outcome) -> u64 {
-        self.0[action as usize][outcome as usize]
-    }
-
-    /// The number with this outcome.
-    pub fn with(&self, outcome: Outcome) -> u64 {
-        self.0.iter().map(|outcomes| outcomes[outcome as usize]).sum()
-    }
+    /// Excluded from the start: it is an object of Kubernetes that was created since. Only the API server can delete it
+    /// properly, with its finalizers.
+    Stays,
+    /// It is an object of Kubernetes that needs no write. [`Changes::iter`] omits it.
+    Void,
 }
 
 /// The progress of a comparison.
@@ -148,56 +149,71 @@ pub enum Progress {
     Compared(u64),
 }
 
-/// The differences between a state in the backup and the cluster.
-pub struct Changes {
-    /// The revision of the state.
-    pub revision: i64,
-    /// The last time at which that revision was the newest, if known.
-    pub time: Option<Time>,
-    /// The kinds of Mainstay's own keys that differ, and that only a prefix of their own would undo.
-    pub own_left_out: BTreeSet<Own>,
-    earlier: Earlier,
-    journal: Journal,
-    /// The positions of the entries that are [`Outcome::HeldBack`].
-    held_back: BTreeSet<u64>,
-}
-
-impl Undo {
+impl Undo<'_> {
     /// Finds the differences. Changes nothing.
     ///
     /// # Errors
     /// `Misused` if the backup belongs to another cluster; the errors of a restore; `Cluster`.
-    pub async fn compare(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
+    pub async fn compare<H: History>(
+        &self,
+        goal: Goal<'_>,
+        history: &mut H,
+        report: &dyn Fn(Progress),
+    ) -> std::result::Result<Changes, H::Error> {
         let private = Private::open()?;
         let reading = |progress| report(Progress::Reading(progress));
-        let (lineage, revision, time, earlier) = match (&self.source, self.until) {
-            (Some(source), until) => {
-                let state = source
-                    .state_for(self.live(client), self.other_cluster, until, self.ranges(), &reading)
-                    .await?;
+        let (lineage, revision, time, earlier) = match goal {
+            Goal::Stored(source, until) => {
+                let state =
+                    source.state_for(self.live(), self.other_cluster, until, self.ranges(), &reading).await?;
                 let lineage = state.lineage.clone().unwrap_or_else(|| OF_SNAPSHOT.to_owned());
                 (lineage, state.revision, state.time, Earlier::Stored(Box::new(state)))
             }
-            (None, Until::Revision(revision)) => {
-                let copied = Copied::read(client, revision, self.ranges()).await?;
+            Goal::Revision(revision) => {
+                let copied = Copied::read(self.client, revision, self.ranges()).await?;
                 (OF_CLUSTER.to_owned(), revision, None, Earlier::Copied(copied))
             }
-            (None, _) => return Err(Error::Misused("the cluster's own history has no times".to_owned())),
+            Goal::Versions(chosen) => {
+                let mut copied = Copied::default();
+                chosen.read(history, &self.ranges(), &mut |pair| copied.add(&pair)).await?;
+                (OF_DELETIONS.to_owned(), chosen.revision, None, Earlier::Copied(copied))
+            }
         };
-        let live = self.header(client).await?;
+        let live = self.live().header().await?;
         let header = Header { lineage, revision, live_revision: live.revision, data_key_bytes: 0 };
-        let mut draft = Journal::draft(&private, self.journal(&private, &live), header, self.key.as_ref())?;
+        let mut draft = Journal::draft(&private, self.journal(&private, &live), header, self.key)?;
         let mut compared = 0;
-        let mut own_left_out = BTreeSet::new();
+        let mut count = |keys| {
+            compared += keys;
+            report(Progress::Compared(compared));
+        };
+        let (mut own_left_out, mut released) = (BTreeSet::new(), Vec::new());
         for prefix in self.disjoint_prefixes() {
-            let mut count = |keys| {
-                compared += keys;
-                report(Progress::Compared(compared));
-            };
-            own_left_out
-                .extend(compare::compare(self, prefix, &earlier, client, &mut draft, &mut count).await?);
+            let notes = compare::compare(self, prefix, &earlier, &mut draft, &mut count).await?;
+            own_left_out.extend(notes.own_left_out);
+            if !notes.claims.is_empty() {
+                let claims = notes.claims.iter().map(|(pair, _)| pair);
+                let spared = released::deleted_by_mistake(history, &range_of(prefix), revision, claims).await;
+                let others = notes.claims.iter().filter(|(pair, _)| !spared.contains(&pair.key[..]));
+                released.extend(others.map(|(_, at)| *at));
+            }
         }
-        Ok(Changes { time, own_left_out, ..Changes::new(earlier, draft.finish()?) })
+        let journal = draft.finish()?;
+        released.into_iter().try_for_each(|at| journal.settle(at, Outcome::Leased))?;
+        let mut changes = Changes::new(earlier, journal);
+        (changes.time, changes.own_left_out) = (time, own_left_out);
+        Ok(changes)
+    }
+
+    /// Whether the prefixes select a key. One of Mainstay's own needs a prefix of its own.
+    #[must_use]
+    pub fn names(&self, key: &[u8]) -> bool {
+        let selects =
+            |prefix: &&Vec<u8>| if self.is_one_key { key == *prefix } else { key.starts_with(prefix) };
+        self.prefixes.iter().filter(selects).any(|prefix| {
+            let selection = Selection { prefix, with_leased: false };
+            Own::of(key).is_none_or(|own| Class::Own(own).is_included(|rules| rules.undo, selection))
+        })
     }
 
     /// The prefixes in their order, without those that another one covers.
@@ -208,7 +224,9 @@ impl Undo {
         prefixes
     }
 
-    fn ranges(&self) -> Vec<KeyRange> {
+    /// The ranges of the prefixes, in their order. They have no key in common.
+    #[must_use]
+    pub fn ranges(&self) -> Vec<KeyRange> {
         self.disjoint_prefixes().into_iter().map(|prefix| self.range(prefix)).collect()
     }
 
@@ -233,214 +251,84 @@ impl Undo {
     ///
     /// # Errors
     /// `Misused` if it is still running; `Cluster` and `File`.
-    pub async fn is_unfinished(&self, client: &Client) -> Result<bool> {
-        Ok(self.unfinished(client).await?.is_some())
+    pub async fn unfinished(&self) -> Result<Option<Origin>> {
+        Ok(self.kept().await?.map(|journal| origin(&journal.header)))
     }
 
     /// Forgets an unfinished undo. The keys that it has written stay.
     ///
     /// # Errors
-    /// Like [`Undo::is_unfinished`].
-    pub async fn abandon(&self, client: &Client) -> Result<()> {
-        self.unfinished(client).await?.map_or(Ok(()), |journal| journal.remove())
+    /// Like [`Undo::unfinished`].
+    pub async fn abandon(&self) -> Result<()> {
+        self.kept().await?.map_or(Ok(()), |journal| journal.remove())
     }
 
-    async fn unfinished(&self, client: &Client) -> Result<Option<Journal>> {
-        Journal::open(self.journal(&Private::open()?, &self.header(client).await?))
+    async fn kept(&self) -> Result<Option<Journal>> {
+        Journal::open(self.journal(&Private::open()?, &self.live().header().await?))
     }
 
-    /// The differences of an unfinished undo, as they were confirmed. Only the fields `source`, `prefixes`, `is_one_key` and
-    /// `key` are used.
+    /// The differences of an unfinished undo, as they were confirmed.
     ///
     /// # Errors
     /// `Misused` if there is no unfinished undo; the errors of a restore; `Cluster`.
-    pub async fn resume(&self, client: &Client, report: &dyn Fn(Progress)) -> Result<Changes> {
-        let mut journal = self.unfinished(client).await?.ok_or_else(|| {
-            let what = "there is no unfinished undo of this prefix in this cluster, for this user and TMPDIR; \
-                        without --resume the keys are compared again";
-            Error::Misused(what.to_owned())
+    pub async fn resume<H: History>(
+        &self,
+        source: Option<&Source>,
+        history: &mut H,
+        report: &dyn Fn(Progress),
+    ) -> std::result::Result<Changes, H::Error> {
+        let misused = |what: &str| Error::Misused(what.to_owned());
+        let mut journal = self.kept().await?.ok_or_else(|| {
+            misused(
+                "there is no unfinished undo of this prefix in this cluster, for this user and TMPDIR; \
+                 without --resume the keys are compared again",
+            )
         })?;
-        journal.unlock(self.key.as_ref())?;
+        journal.unlock(self.key)?;
         let Header { lineage, revision, live_revision, .. } = journal.header.clone();
-        if self.header(client).await?.revision < live_revision {
-            return Err(Error::Misused(format!(
+        if self.live().header().await?.revision < live_revision {
+            let what = format!(
                 "the cluster has gone back to before revision {live_revision}, so its keys differ from those \
                  shown; --restart compares them again"
-            )));
+            );
+            return Err(misused(&what).into());
         }
-        let source = match (&self.source, lineage.as_str()) {
+        let source = match (source, lineage.as_str()) {
+            (_, OF_DELETIONS) => {
+                let rows = journal.entries().map(|entry| Ok(entry?.row)).collect::<Result<_>>()?;
+                let mut copied = Copied::default();
+                earlier::read_rows(history, &self.ranges(), revision, rows, &mut |pair| copied.add(&pair))
+                    .await?;
+                return Ok(Changes::new(Earlier::Copied(copied), journal));
+            }
             (None, OF_CLUSTER) => {
-                let earlier = copy_pending(client, &journal, self.ranges()).await?;
-                return Ok(Changes::new(earlier, journal));
+                let copied = Copied::read(self.client, revision, self.ranges()).await?;
+                return Ok(Changes::new(Earlier::Copied(copied), journal));
             }
             (Some(snapshot @ Source::Snapshot(_)), OF_SNAPSHOT) => snapshot.clone(),
-            (Some(Source::Backup { target, .. }), name) if ![OF_SNAPSHOT, OF_CLUSTER].contains(&name) => {
+            (Some(Source::Backup { target, .. }), name) if origin(&journal.header) == Origin::Backup => {
                 Source::Backup { target: target.clone(), lineage: Some(name.to_owned()) }
             }
-            _ => return Err(other_source()),
+            _ => {
+                let what = "the unfinished undo has read another source: give --from as it was given then, or \
+                            compare the keys again with --restart";
+                return Err(misused(what).into());
+            }
         };
-        let state = source
-            .state(Until::Revision(revision), self.ranges(), &|progress| report(Progress::Reading(progress)))
-            .await?;
+        let reading = |progress| report(Progress::Reading(progress));
+        let state = source.state(Until::Revision(revision), self.ranges(), &reading).await?;
         Ok(Changes::new(Earlier::Stored(Box::new(state)), journal))
     }
 
-    /// Whether an unfinished undo of these prefixes has read a backup.
-    ///
-    /// # Errors
-    /// If the cluster or the journal cannot be read.
-    pub async fn resumes_from_backup(&self, client: &Client) -> Result<bool> {
-        let journal = self.unfinished(client).await?;
-        Ok(journal
-            .is_some_and(|journal| ![OF_SNAPSHOT, OF_CLUSTER].contains(&journal.header.lineage.as_str())))
-    }
-
-    fn live<'a>(&'a self, client: &'a Client) -> Live<'a> {
-        Live { client, prefix: self.prefixes.first().map_or(&[], Vec::as_slice) }
-    }
-
-    async fn header(&self, client: &Client) -> Result<pb::ResponseHeader> {
-        self.live(client).header().await
+    fn live(&self) -> Live<'_> {
+        Live { client: self.client, prefix: self.prefixes.first().map_or(&[], Vec::as_slice) }
     }
 }
 
-fn other_source() -> Error {
-    let what = "the unfinished undo has read another source: give --from as it was given then, or compare the keys again \
-                with --restart";
-    Error::Misused(what.to_owned())
-}
-
-/// Reads the values that a journal has yet to write from the cluster's history.
-async fn copy_pending(client: &Client, journal: &Journal, ranges: Vec<KeyRange>) -> Result<Earlier> {
-    // In each range, from the first key that is needed to the last.
-    let mut needed: Vec<Option<KeyRange>> = vec![None; ranges.len()];
-    for entry in journal.entries() {
-        let entry = entry?;
-        if entry.outcome == Outcome::Pending
-            && entry.action != Action::Delete
-            && let Some(position) = ranges.iter().position(|range| range.contains(&entry.key))
-        {
-            let end = compare::after(&entry.key);
-            needed[position].get_or_insert(KeyRange::single(entry.key)).end = end;
-        }
-    }
-    let needed = needed.into_iter().flatten().collect();
-    Ok(Earlier::Copied(Copied::read(client, journal.header.revision, needed).await?))
-}
-
-impl Changes {
-    fn new(earlier: Earlier, journal: Journal) -> Changes {
-        Changes {
-            revision: journal.header.revision,
-            time: None,
-            own_left_out: BTreeSet::new(),
-            earlier,
-            journal,
-            held_back: BTreeSet::new(),
-        }
-    }
-
-    fn entries(&self) -> impl Iterator<Item = Result<Entry>> {
-        self.journal.entries().map(|entry| {
-            let entry = entry?;
-            let is_held = self.held_back.contains(&entry.at);
-            Ok(if is_held { Entry { outcome: Outcome::HeldBack, ..entry } } else { entry })
-        })
-    }
-
-    fn pending_entries(&self) -> impl Iterator<Item = Result<Entry>> {
-        self.entries().filter(|entry| !entry.as_ref().is_ok_and(|entry| entry.outcome != Outcome::Pending))
-    }
-
-    fn write_of(&self, entry: &Entry) -> Result<Pending> {
-        let (key, value) = match entry.action {
-            Action::Delete => (entry.key.clone(), None),
-            Action::BringBack | Action::ChangeBack => {
-                let pair = self.earlier.pair(&entry.key, entry.row)?;
-                (pair.key, Some(pair.value))
-            }
-        };
-        Ok(Pending { key, value, is_new: entry.shown == 0, is_leased: entry.lease != 0 })
-    }
-
-    /// The writes that are not done yet, in the order of their keys.
-    pub fn pending(&self) -> impl Iterator<Item = Result<Pending>> {
-        self.pending_entries().map(|entry| self.write_of(&entry?))
-    }
-
-    /// Leaves out the pending writes that `is_held` selects.
-    ///
-    /// # Errors
-    /// `File` and `Damaged`.
-    pub fn hold_back(&mut self, is_held: impl Fn(&Pending) -> bool) -> Result<()> {
-        let mut held = Vec::new();
-        for entry in self.pending_entries() {
-            let entry = entry?;
-            if is_held(&self.write_of(&entry)?) {
-                held.push(entry.at);
-            }
-        }
-        self.held_back.extend(held);
-        Ok(())
-    }
-
-    fn change_of(&self, entry: Entry) -> Result<Change> {
-        let key =
-            if entry.key.is_empty() { self.earlier.pair(&entry.key, entry.row)?.key } else { entry.key };
-        Ok(Change { key, action: entry.action, outcome: entry.outcome })
-    }
-
-    /// Counts the differences.
-    ///
-    /// # Errors
-    /// `File` and `Damaged`, for the journal.
-    pub fn totals(&self) -> Result<Totals> {
-        let mut totals = Totals::default();
-        for entry in self.entries() {
-            let entry = entry?;
-            totals.0[entry.action as usize][entry.outcome as usize] += 1;
-        }
-        Ok(totals)
-    }
-
-    /// The differences, in the order of their keys.
-    pub fn iter(&self) -> impl Iterator<Item = Result<Change>> {
-        self.entries().map(|entry| self.change_of(entry?))
-    }
-
-    /// Stores the journal, so that [`Undo::resume`] finds it until [`Changes::finish`] is called.
-    ///
-    /// # Errors
-    /// `Misused` if another undo of the prefix was confirmed meanwhile; `File`.
-    pub fn confirm(&mut self) -> Result<()> {
-        self.journal.keep()
-    }
-
-    /// Writes the pending differences. Calls `report` with the number of keys in each finished batch.
-    ///
-    /// # Errors
-    /// `Cluster`, `File` and `Damaged`. The undo can be resumed after any of them, or if the future is dropped.
-    pub async fn write(&mut self, client: &Client, report: &mut dyn FnMut(usize)) -> Result<()> {
-        write::write(self, client, report).await
-    }
-
-    /// Reads the keys that [`Changes::write`] has written, and calls `lost` for each that is missing again, or that
-    /// exists again after its deletion. A key that has another value since is in use, and not lost.
-    ///
-    /// # Errors
-    /// `Cluster`, `File` and `Damaged`.
-    pub async fn verify(&self, client: &Client, lost: &mut dyn FnMut(Change)) -> Result<()> {
-        // A key with a lease may end at any time.
-        let is_checked = |entry: &Entry| entry.outcome == Outcome::Written && entry.lease == 0;
-        let entries = self.entries().filter(|entry| entry.as_ref().map_or(true, is_checked));
-        verify::verify(entries.map(|entry| self.change_of(entry?)), client, lost).await
-    }
-
-    /// Removes the stored journal.
-    ///
-    /// # Errors
-    /// `File`.
-    pub fn finish(self) -> Result<()> {
-        self.journal.remove()
+fn origin(header: &Header) -> Origin {
+    match header.lineage.as_str() {
+        OF_DELETIONS => Origin::Deletions,
+        OF_SNAPSHOT | OF_CLUSTER => Origin::Other,
+        _ => Origin::Backup,
     }
 }

@@ -25,6 +25,7 @@ pub(crate) const COUNT_ONLY: Bool = Bool("count");
 pub(crate) const DATA_DIR: Text = Text("data-dir");
 pub(crate) const DAYS: Int = Int("days");
 pub(crate) const DECODE: Bool = Bool("decode");
+pub(crate) const DELETION: List = List("deletion");
 pub(crate) const DIR: Text = Text("dir");
 pub(crate) const DISCOVERY: Bool = Bool("discovery");
 pub(crate) const DRY_RUN: Bool = Bool("dry-run");

@@ -3,11 +3,11 @@
 #[cfg_attr(not(feature = "kubernetes"), path = "kubernetes/objects/absent.rs")]
 mod objects;
 
+#[cfg(feature = "kubernetes")]
+pub(crate) use kube_undo::{DEFINITIONS, split};
 use proto::mvccpb::KeyValue;
 
 pub(crate) use self::objects::decode;
-#[cfg(feature = "kubernetes")]
-pub(crate) use self::objects::{DEFINITIONS, encode, split};
 use self::objects::{Object, Redactor};
 use crate::{
     context::Context,

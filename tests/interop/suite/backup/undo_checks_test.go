@@ -131,8 +131,9 @@ func TestUndoChecksItsGoal(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
 	u.put("/registry/namespaces/a", object("Namespace", "a", ""), 0)
+	// The two do not fit into one transaction.
 	for _, name := range []string{"first", "second"} {
-		u.put("/registry/configmaps/a/"+name, object("ConfigMap", name, `,"data":{"a":"`+strings.Repeat("x", 20_000)+`"}`), 0)
+		u.put("/registry/configmaps/a/"+name, object("ConfigMap", name, `,"data":{"a":"`+strings.Repeat("x", 600_000)+`"}`), 0)
 	}
 	u.fill(200, 100, strings.Repeat("x", 200))
 	revision := u.revision()
@@ -276,7 +277,7 @@ func TestUndoFindsTheLastDeletion(t *testing.T) {
 	// The backup ends with a deletion, which is not the last.
 	create("second")
 	remove("2002")
-	returns("second", "the cluster's own history is used", "just before the namespace shop was deleted at 2002-01-01T00:00:00Z")
+	returns("second", "just before the namespace shop was deleted at 2002-01-01T00:00:00Z")
 
 	// The backup ends while the namespace exists.
 	u.backUp()
@@ -285,14 +286,14 @@ func TestUndoFindsTheLastDeletion(t *testing.T) {
 	returns("third", "deleted at 2003-")
 
 	u.delete(settings, "")
-	u.saysAll(0, append(undo, "--resource=cm/settings"), "own history is used", "just before cm/settings was deleted")
+	u.saysAll(0, append(undo, "--resource=cm/settings"), "just before cm/settings was deleted")
 	equal(t, strings.Contains(u.value(settings), "third"), true)
 
 	// Neither has the last deletion.
 	remove("2004")
 	u.put("mark", "", 0)
 	u.compact()
-	u.saysAll(1, undo, "does not show when the namespace shop was last deleted", "deleted at 2002-")
+	u.saysAll(1, undo, "the last deletion may be missing", "2002-01-01T00:00:00Z")
 	equal(t, u.value(namespace), "")
 
 	// The backup has it, and the cluster does not.

@@ -11,10 +11,9 @@ use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use types::{KeyRange, Revision};
 
 use super::{
-    Action, Live, Outcome, Undo,
+    Action, Outcome, Undo,
     earlier::{Earlier, Row},
     journal::{Draft, Entry},
-    released::deleted_by_mistake,
 };
 use crate::{decide::later::lock_of, error::Result};
 
@@ -37,21 +36,27 @@ pub(super) fn after(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
+/// What a comparison has found beside the entries of the journal.
+#[derive(Default)]
+pub(super) struct Notes {
+    /// The kinds of Mainstay's own keys that differ, and that a prefix of their own would undo.
+    pub(super) own_left_out: BTreeSet<Own>,
+    /// The deleted keys whose lease still lives, without their values, and the positions of their entries.
+    pub(super) claims: Vec<(KeyValue, u64)>,
+}
+
 /// Adds all differences below a prefix to the journal, in the order of their keys. Calls `count` with the number of keys
-/// in each page. Returns the kinds of Mainstay's own keys that differ, and that a prefix of their own would undo.
+/// in each page.
 pub(super) async fn compare(
-    undo: &Undo,
+    undo: &Undo<'_>,
     prefix: &[u8],
     earlier: &Earlier,
-    client: &Client,
     journal: &mut Draft,
     count: &mut dyn FnMut(u64),
-) -> Result<BTreeSet<Own>> {
-    let mut left_out = BTreeSet::new();
+) -> Result<Notes> {
+    let (client, mut notes) = (undo.client, Notes::default());
     let KeyRange { key: first, end } = undo.range(prefix);
     let mut leases = Leases { client, known: BTreeMap::new() };
-    // Read for the first key that needs it.
-    let mut mistakes = None;
     let mut next = Some(first);
     let mut limit = PAGE_KEYS_FIRST;
     while let Some(from) = next {
@@ -95,42 +100,37 @@ pub(super) async fn compare(
         });
         leases.mark_expired(doubtful.collect()).await?;
         for (key, (old, live)) in keys {
-            let own = Own::of(&key).filter(|own| !is_named(*own, &key, &undo.prefixes));
+            let own = Own::of(&key).filter(|_| !undo.names(&key));
             if own.is_some_and(|own| own.rules().undo == Included::Never) {
                 continue;
             }
             let claims = Selection { prefix, with_leased: undo.include_leased };
             let with_claims = Class::Claim.is_included(|rules| rules.undo, claims);
-            let entry = difference(&key, old.as_ref(), live.as_ref(), with_claims);
-            match (entry.filter(|entry| undo.actions.contains(&entry.action)), own) {
-                (None, _) => {}
-                (Some(_), Some(own)) => _ = left_out.insert(own),
-                (Some(mut entry), None) => {
-                    if live.is_none() && entry.lease != 0 && entry.outcome == Outcome::Pending && !with_claims
-                    {
-                        if mistakes.is_none() {
-                            mistakes = Some(
-                                deleted_by_mistake(Live { client, prefix }, undo.source.as_ref(), earlier)
-                                    .await?,
-                            );
-                        }
-                        if !mistakes.as_ref().is_some_and(|keys| keys.contains(&key)) {
-                            entry.outcome = Outcome::Leased;
-                        }
-                    }
-                    journal.add(&if earlier.finds_by_key() { Entry { key, ..entry } } else { entry })?;
-                }
+            let Some(mut entry) = difference(&key, old.as_ref(), live.as_ref(), with_claims) else {
+                continue;
+            };
+            let old = old.map(|old| old.pair);
+            let is_object = entry.outcome == Outcome::Pending
+                && old.as_ref().or(live.as_ref()).is_some_and(|pair| (undo.is_object)(&key, &pair.value));
+            // An object that looks changed may have been deleted and replaced.
+            if !(undo.actions.contains(&entry.action) || is_object && old.is_some()) {
+                continue;
+            }
+            if let Some(own) = own {
+                notes.own_left_out.insert(own);
+                continue;
+            }
+            if is_object && old.is_none() {
+                entry.outcome = Outcome::Stays;
+            }
+            let at = journal.add(&entry)?;
+            let is_claim = live.is_none() && entry.lease != 0 && entry.outcome == Outcome::Pending;
+            if let Some(pair) = old.filter(|_| is_claim && !with_claims) {
+                notes.claims.push((KeyValue { key, value: Bytes::new(), ..pair }, at));
             }
         }
     }
-    Ok(left_out)
-}
-
-/// Whether one of the user's prefixes selects a key of Mainstay's own in a way that lets an undo change it.
-fn is_named(own: Own, key: &[u8], prefixes: &[Vec<u8>]) -> bool {
-    prefixes.iter().filter(|prefix| key.starts_with(prefix)).any(|prefix| {
-        Class::Own(own).is_included(|rules| rules.undo, Selection { prefix, with_leased: false })
-    })
+    Ok(notes)
 }
 
 /// A key in the backup.

@@ -1,17 +1,19 @@
-//! The keys of the earlier state, from a backup or from the cluster's own history.
+//! The keys of the earlier state, from a backup, from the cluster's own history, or from before some deletions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use client::{Client, Pages, Reason};
+use crypto::digest::{SHA256, digest};
 use prost::Message;
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
-
 use types::{KeyRange, Revision};
 
+use super::{History, deletions::Chosen};
 use crate::{
     Spill, Spilled,
     error::{Error, Result},
+    history::{Change, Event, Since},
     past::State,
 };
 
@@ -32,22 +34,15 @@ pub(super) struct Row {
     pub(super) bytes: usize,
 }
 
-/// Keys from the cluster's history. They are copied, so that a compaction cannot remove them while the user reads the
-/// list.
+/// Keys from a history. They are copied, so that a compaction cannot remove them while the user reads the list.
+#[derive(Default)]
 pub(super) struct Copied {
-    revision: i64,
     pairs: Spill,
-    spans: BTreeMap<Bytes, Spilled>,
+    rows: BTreeMap<Bytes, Revision>,
+    spans: BTreeMap<Revision, Spilled>,
 }
 
 impl Earlier {
-    pub(super) fn revision(&self) -> i64 {
-        match self {
-            Earlier::Stored(state) => state.revision,
-            Earlier::Copied(copied) => copied.revision,
-        }
-    }
-
     /// The first `limit` keys of a range.
     pub(super) fn rows(&self, range: &KeyRange, limit: usize) -> Vec<Row> {
         match self {
@@ -57,54 +52,98 @@ impl Earlier {
                 .map(|(key, at, bytes)| Row { key: Bytes::copy_from_slice(key), at, bytes })
                 .collect(),
             Earlier::Copied(copied) => {
-                let spans = copied.spans.range(range.key.clone()..);
-                let inside = spans.take_while(|(key, _)| range.contains(key)).take(limit);
+                let rows = copied.rows.range(range.key.clone()..);
+                let inside = rows.take_while(|(key, _)| range.contains(key)).take(limit);
                 inside
-                    .map(|(key, span)| Row { key: key.clone(), at: Revision::new(0, 0), bytes: span.len })
+                    .map(|(key, at)| Row { key: key.clone(), at: *at, bytes: copied.spans[at].len })
                     .collect()
             }
         }
     }
 
-    /// Whether [`Earlier::pair`] needs the key, and not the row.
-    pub(super) fn finds_by_key(&self) -> bool {
-        matches!(self, Earlier::Copied(_))
-    }
-
-    /// A key with its value.
+    /// A key with its value. A journal of release 1.1 has the key of a copy, and no row.
     pub(super) fn pair(&self, key: &[u8], row: Revision) -> Result<KeyValue> {
-        match self {
-            Earlier::Stored(state) => state.pair(row),
-            Earlier::Copied(copied) => copied.pair(key),
-        }
+        let copied = match self {
+            Earlier::Stored(state) => return state.pair(row),
+            Earlier::Copied(copied) => copied,
+        };
+        let span = copied.spans.get(copied.rows.get(key).unwrap_or(&row)).ok_or_else(lacking)?;
+        KeyValue::decode(Bytes::from(copied.pairs.read(*span)?)).map_err(|_| lacking())
     }
 }
 
+fn lacking() -> Error {
+    Error::Missing(
+        "the history no longer has a version that this undo needs: it was compacted or pruned".to_owned(),
+    )
+}
+
+/// Identifies a version in any history without naming its key, which may come from an encrypted backup.
+fn row_of(key: &[u8], mod_revision: i64) -> Revision {
+    let hash = digest(&SHA256, key).as_ref()[..8].iter().fold(0, |hash, byte| hash << 8 | i64::from(*byte));
+    Revision::new(mod_revision, hash & i64::MAX)
+}
+
 impl Copied {
-    /// Copies the keys of some ranges.
+    /// Copies the keys that some ranges of the cluster had at a revision.
     pub(super) async fn read(client: &Client, revision: i64, ranges: Vec<KeyRange>) -> Result<Copied> {
-        let mut copied = Copied { revision, pairs: Spill::default(), spans: BTreeMap::new() };
+        let mut copied = Copied::default();
         for KeyRange { key, end: range_end } in ranges {
             let mut pages =
                 Pages::new(pb::RangeRequest { key, range_end, revision, ..Default::default() }, PAGE_KEYS);
             while let Some(request) = pages.request() {
                 let reply = client.range(request).await.map_err(|error| not_in_history(revision, error))?;
-                for pair in pages.hear(reply) {
-                    copied
-                        .spans
-                        .insert(Bytes::copy_from_slice(&pair.key), copied.pairs.push(&pair.encode_to_vec())?);
-                }
+                pages.hear(reply).iter().try_for_each(|pair| copied.add(pair))?;
             }
         }
         Ok(copied)
     }
 
-    fn pair(&self, key: &[u8]) -> Result<KeyValue> {
-        let missing =
-            || Error::Missing(format!("revision {} of the cluster lacks a key that it had", self.revision));
-        let bytes = self.pairs.read(*self.spans.get(key).ok_or_else(missing)?)?;
-        KeyValue::decode(Bytes::from(bytes)).map_err(|_| missing())
+    pub(super) fn add(&mut self, pair: &KeyValue) -> Result<()> {
+        let row = row_of(&pair.key, pair.mod_revision);
+        self.rows.insert(Bytes::copy_from_slice(&pair.key), row);
+        self.spans.insert(row, self.pairs.push(&pair.encode_to_vec())?);
+        Ok(())
     }
+}
+
+impl Chosen {
+    /// Calls `visit` with the version of each key. They must lie in these ranges.
+    ///
+    /// # Errors
+    /// Those of the history and of `visit`; `Missing` if the history has lost a version.
+    pub async fn read<H: History>(
+        &self,
+        history: &mut H,
+        ranges: &[KeyRange],
+        visit: &mut dyn FnMut(KeyValue) -> Result<()>,
+    ) -> std::result::Result<(), H::Error> {
+        let rows = self.keys.values().map(|taken| row_of(&taken.key, taken.version)).collect();
+        read_rows(history, ranges, self.revision, rows, visit).await
+    }
+}
+
+/// Finds versions that were the newest of their keys at a revision, or came later.
+pub(super) async fn read_rows<H: History>(
+    history: &mut H,
+    ranges: &[KeyRange],
+    revision: i64,
+    mut rows: BTreeSet<Revision>,
+    visit: &mut dyn FnMut(KeyValue) -> Result<()>,
+) -> std::result::Result<(), H::Error> {
+    for range in ranges {
+        let mut hear = |event| match event {
+            Event::Version(version)
+                if version.change == Change::Written
+                    && rows.remove(&row_of(&version.pair.key, version.pair.mod_revision)) =>
+            {
+                Ok(visit(version.pair)?)
+            }
+            _ => Ok(()),
+        };
+        history.read(range, Since::Revision(revision + 1), &mut hear).await?;
+    }
+    if rows.is_empty() { Ok(()) } else { Err(lacking().into()) }
 }
 
 /// Explains why the cluster has refused to read at a revision.

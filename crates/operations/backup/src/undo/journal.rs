@@ -27,7 +27,7 @@ use crate::{
 
 /// Indexed by their numbers in the file.
 pub(super) const ACTIONS: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];
-pub(super) const OUTCOMES: [Outcome; 7] = [
+pub(super) const OUTCOMES: [Outcome; 9] = [
     Outcome::Pending,
     Outcome::Written,
     Outcome::LeaseExpired,
@@ -35,6 +35,8 @@ pub(super) const OUTCOMES: [Outcome; 7] = [
     Outcome::Conflict,
     Outcome::LeaseLost,
     Outcome::TooLarge,
+    Outcome::Stays,
+    Outcome::Void,
 ];
 const HEADER_BYTES: usize = 256;
 /// Length of an entry without its key.
@@ -65,11 +67,11 @@ pub(super) struct Entry {
     pub(super) outcome: Outcome,
     /// The key's `mod_revision` in the cluster at the comparison; 0 if it did not exist.
     pub(super) shown: i64,
-    /// The row in the backup with the key and the value to write. Unused for deletes.
+    /// The row of the earlier state with the key and the value to write. Unused for deletes.
     pub(super) row: Revision,
     /// The lease to write it with; 0 for none.
     pub(super) lease: i64,
-    /// The key. Empty if it is in the backup.
+    /// The key. Empty if the row has it.
     pub(super) key: Bytes,
     /// The position in the file; 0 until the entry was read from there.
     pub(super) at: u64,
@@ -95,7 +97,8 @@ pub(super) struct Journal {
 }
 
 impl Draft {
-    pub(super) fn add(&mut self, entry: &Entry) -> Result<()> {
+    /// Returns the entry's position.
+    pub(super) fn add(&mut self, entry: &Entry) -> Result<u64> {
         let mut key = entry.key.to_vec();
         if let Some(sealing) = self.sealing.as_ref().filter(|_| !key.is_empty()) {
             sealing.seal(self.at, &mut key)?;
@@ -105,8 +108,9 @@ impl Draft {
             bytes.extend(number.to_be_bytes());
         }
         bytes.extend_from_slice(&key);
-        self.at += bytes.len() as u64;
-        self.file.write_all(&bytes).map_err(file(&self.path))
+        self.file.write_all(&bytes).map_err(file(&self.path))?;
+        let next = self.at + bytes.len() as u64;
+        Ok(std::mem::replace(&mut self.at, next))
     }
 
     pub(super) fn finish(self) -> Result<Journal> {
@@ -299,7 +303,7 @@ mod tests {
         let header =
             Header { lineage: "one".into(), revision: i64::MAX, live_revision: i64::MAX, data_key_bytes: 0 };
         let mut draft = Journal::draft(private, private.journal(1, b""), header, key).unwrap();
-        entries().iter().for_each(|entry| draft.add(entry).unwrap());
+        entries().iter().for_each(|entry| _ = draft.add(entry).unwrap());
         draft.finish().unwrap()
     }
 

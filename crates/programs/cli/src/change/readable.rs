@@ -113,7 +113,7 @@ impl ApiServer {
     }
 
     /// The length of the API server's prefix in a key. An undo of a prefix may meet the keys of several API servers.
-    fn root_len(&self, key: &str, is_object: bool) -> Option<usize> {
+    pub(crate) fn root_len(&self, key: &str, is_object: bool) -> Option<usize> {
         if key.starts_with(&self.root) {
             return Some(self.root.len());
         }

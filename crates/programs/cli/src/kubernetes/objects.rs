@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use crypto::digest::{SHA256, digest};
 use kube_json::{Value, json};
 use kube_model::{
-    codec::{self, Media},
-    json,
+    codec, json,
     object::{self, DEPTH_MAX, text},
 };
 
@@ -16,19 +15,6 @@ pub(super) type Object = Value;
 
 /// The fields of a Secret that are hidden. Tools such as `kubectl apply` copy the data into annotations.
 const SECRET_FIELDS: [&str; 3] = ["/data", "/stringData", "/metadata/annotations"];
-
-/// The path of the CRDs.
-pub(crate) const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
-
-/// Splits a key without the API server's prefix into the path of its resource and the rest. A path has two segments if the first is an API group or
-/// `services`.
-pub(crate) fn split(id: &str) -> (&str, &str) {
-    let Some((first, rest)) = id.split_once('/') else { return (id, "") };
-    if !first.contains('.') && first != "services" {
-        return (first, rest);
-    }
-    rest.split_once('/').map_or((id, ""), |(second, rest)| (&id[..=first.len() + second.len()], rest))
-}
 
 pub(crate) fn decode(value: &[u8]) -> Decoded {
     if codec::is_sealed(value) {
@@ -49,15 +35,6 @@ pub(crate) fn decode(value: &[u8]) -> Decoded {
     };
     let tree = value.starts_with(b"{").then(|| json::value(value, DEPTH_MAX).ok()).flatten();
     tree.filter(is_object).map_or(Decoded::Other, Decoded::Object)
-}
-
-/// Encodes an object in the format and the version of the stored value from which it was decoded.
-pub(crate) fn encode(object: &Value, like: &[u8]) -> Result<Vec<u8>, String> {
-    if codec::read_stored(like).is_ok() {
-        return codec::rewrite_stored(like, object);
-    }
-    let media = if like.starts_with(PROTOBUF) { Media::Protobuf } else { Media::Json };
-    codec::write(media, object, false).map_err(|status| status.message)
 }
 
 pub(super) fn yaml(object: &Object) -> String {
@@ -102,6 +79,7 @@ impl Redactor {
 
 #[cfg(test)]
 mod tests {
+    use kube_undo::encode;
     use proto::mvccpb::KeyValue;
 
     use super::*;

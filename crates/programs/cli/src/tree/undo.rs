@@ -15,13 +15,12 @@ pub(super) static UNDO: Command<Run> = Command {
     name: "undo",
     usage: "[KEY | --prefix PREFIX]",
     short: "Roll keys, or a namespace of Kubernetes, back to an earlier time",
-    long: "Without a time or a revision, list the last deletions and large changes of a key or below a prefix, and offer to bring back what \
-           the newest deletion took. That deletes and overwrites nothing.\n\nOtherwise compare the keys below the prefix with an earlier state, show what differs, ask for confirmation, and write \
+    long: "Without a time or a revision, list the newest and the largest deletions, and offer to bring back what the newest took, or those \
+           in --deletion. In Kubernetes, a deletion includes its cascade.\n\nOtherwise compare the selected keys with an earlier state, show what differs, ask for confirmation, and write \
            that state into the running cluster. A key that changes after it was shown is never overwritten: it is reported, and the exit code is 4. \
-           Nothing is written without room under the limits and the quota, and no object that the API server may be unable to read. \
-           The state comes from the cluster's history or its own backup, or from --from. With --namespace, the objects of a namespace of Kubernetes \
-           are written in an order that its controllers accept; without a time, as they were just before the deletion.",
-    example: "  mainstay undo app/orders\n  mainstay undo --prefix app/\n  mainstay undo --prefix app/ --before 4712\n  mainstay undo --prefix app/ --at \"yesterday 14:00\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
+           Nothing is written without room under the limits and the quota, and no object that Kubernetes would delete again or may be unable to read. \
+           The past comes from the cluster's history or its own backup, or from --from.",
+    example: "  mainstay undo app/orders\n  mainstay undo --prefix app/\n  mainstay undo --prefix app/ --deletion 4712 --deletion 4530\n  mainstay undo --prefix app/ --before 4712\n  mainstay undo --prefix app/ --at \"yesterday 14:00\"\n  mainstay undo --from /var/backups/etcd --prefix app/ --revision 4711 --only deleted --dry-run\n  mainstay undo --from /var/backups/etcd --namespace shop\n  mainstay undo --namespace shop --resource deployments/web",
     group: BACKUPS,
     flags: &[
         flag::FROM.help("where the backup is: a directory, the URL of a bucket, or a snapshot file; the cluster's history and its own backup by default"),
@@ -32,6 +31,7 @@ pub(super) static UNDO: Command<Run> = Command {
         ETCD_PREFIX,
         ENCRYPTION_PROVIDER_CONFIG,
         ASSUME_READABLE,
+        flag::DELETION.help("bring back what the deletion at this revision took, by its row in the list. It can be repeated"),
         flag::AT.help("go back to a time, such as 2h, 09:48, \"yesterday 14:00\" or 2026-12-21T04:05:06Z"),
         flag::REVISION.help("go back to a revision").alias("rev"),
         flag::BEFORE.help("go back to just before a change, by the revision or the time that history prints for it"),

@@ -1,21 +1,32 @@
 //! `undo`: writes an earlier state of some keys into the running cluster.
+//!
+//! `request` reads the flags. `choice` or `moment` finds what to go back to. `backup::undo` compares keys and writes them,
+//! and `objects` does so for those of Kubernetes. `listing` prints both.
 
-mod incidents;
+mod choice;
 mod listing;
 mod moment;
-#[cfg(feature = "kubernetes")]
-mod namespace;
+#[cfg_attr(not(feature = "kubernetes"), path = "undo/objects/absent.rs")]
+mod objects;
+mod request;
 
 use advice::{advice, mainstay};
-use backup::undo::{Action, Change, Changes, Outcome, Progress as Step, Undo};
-use client::{Client, Interrupt, Reason};
-use cmdline::words;
-use keyspace::{Included, Own};
-
-use super::{
-    past::{self, Reading},
-    until,
+use backup::{
+    Time, Until,
+    undo::{self, Action, Origin, Progress as Step, Undo},
 };
+use batch::Write;
+use bytes::Bytes;
+use client::{Client, Interrupt, Reason};
+
+use self::{
+    choice::{Choice, Search},
+    listing::{Listing, Sort},
+    moment::Past,
+    objects::Kubernetes,
+    request::{Request, Target},
+};
+use super::past::{self, Reading};
 use crate::{
     change::{
         Goal, Plan,
@@ -31,110 +42,314 @@ use crate::{
 
 /// Keys or objects that a warning or an error names, at most.
 const NAMED_MAX: usize = 5;
-/// The cure for keys that are gone again.
-const STOP_THE_CAUSE: &str = "stop what deletes or writes them, and undo again";
+
+/// What `--namespace` and `--resource` name.
+#[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "the flags are refused"))]
+struct Namespace {
+    key: Bytes,
+    title: String,
+    /// The user's word for an object, if exactly one is named.
+    object: Option<String>,
+}
+
+/// What to go back to.
+#[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "no objects are planned"))]
+struct Input<'a> {
+    /// `None` for an undo that is resumed.
+    goal: Option<undo::Goal<'a>>,
+    is_of_deletions: bool,
+    /// Of the state. For a backup, they are known only once it is read.
+    revision: i64,
+    time: Option<Time>,
+}
+
+struct Run<'a> {
+    request: &'a Request<'a>,
+    undo: Undo<'a>,
+    server: &'a ApiServer,
+    kubernetes: &'a Kubernetes<'a>,
+    choice: Option<Choice>,
+}
 
 pub(crate) async fn run(context: Context) -> Done {
-    let server = ApiServer::new(&context)?;
-    let context = moment::settle(context).await?;
-    // In other builds, `ApiServer::new` has refused the flag.
-    #[cfg(feature = "kubernetes")]
-    if context.flags.changed(flag::NAMESPACE) {
-        return namespace::run(&context, &server, &actions(&context)?).await;
+    let (flags, server) = (&context.flags, ApiServer::new(&context)?);
+    let request = Request::parse(&context)?;
+    let mut kubernetes = Kubernetes::new(&context, &server)?;
+    let key = crate::commands::encryption::key(&context)?;
+    let client = context.connect().await?;
+    kubernetes.resolve(&client).await?;
+    let is_object = |key: &[u8], value: &[u8]| kubernetes.is_object(key, value);
+    let undo = Undo {
+        client: &client,
+        prefixes: &request.prefixes,
+        is_one_key: request.is_one_key,
+        actions: &request.actions,
+        include_leased: flags.get(flag::INCLUDE_LEASED),
+        other_cluster: flags.get(flag::OTHER_CLUSTER),
+        key: key.as_ref(),
+        is_object: &is_object,
+    };
+    let is_resumed = request.target == Target::Resume;
+    let has_journal = !request.is_namespace && (is_resumed || !flags.get(flag::DRY_RUN));
+    let unfinished = if has_journal { undo.unfinished().await? } else { None };
+    // By now, "10m ago" may refer to a time after the mistake being undone, so rerunning the command must not silently
+    // start over.
+    if unfinished.is_some() && !is_resumed && !flags.get(flag::RESTART) {
+        return Err(Failed::misused("an earlier undo of this prefix is unfinished")
+            .next("--resume finishes it as it was confirmed; --restart compares the keys again"));
     }
-    let undo = settings(&context)?;
+
+    let mut past = Past::new(&request);
+    let mut run = Run { request: &request, undo, server: &server, kubernetes: &kubernetes, choice: None };
+    let until = run.settle(&mut past).await?;
+    let source = match until {
+        Some(until) => moment::source(&undo, &context, until).await?,
+        None if is_resumed => moment::resumed(&context, unfinished).await?,
+        None => None,
+    };
+    let goal = match (until, &source) {
+        (Some(until), Some(source)) => Some(undo::Goal::Stored(source, until)),
+        (Some(Until::Revision(revision)), None) => Some(undo::Goal::Revision(revision)),
+        (Some(_), None) => return Err(Failed::misused("the cluster's own history has no times")),
+        (None, _) => run.choice.as_ref().map(|choice| undo::Goal::Versions(&choice.chosen)),
+    };
+    let is_of_deletions = run.choice.is_some() || unfinished == Some(Origin::Deletions);
+    let revision = match goal {
+        Some(undo::Goal::Revision(revision)) => revision,
+        _ => run.choice.as_ref().map_or(0, |choice| choice.chosen.revision),
+    };
+    let input = Input { goal, is_of_deletions, revision, time: None };
+    let prepare = async {
+        let listing = run.compare(input, source.as_ref(), &mut past).await?;
+        run.ask(listing).await
+    };
     // Signals are caught, so that the copy of the backup's database is removed from the temporary directory.
+    let prepared = if source.is_some() {
+        interruptible("interrupted; this run has written nothing", prepare).await?
+    } else {
+        prepare.await?
+    };
+    let Some((listing, goal)) = prepared else { return Ok(()) };
+    run.write(listing, goal).await
+}
+
+async fn interruptible<T>(why: &str, work: impl Future<Output = Done<T>>) -> Done<T> {
     let mut interrupt =
         Interrupt::new().map_err(|error| Failed::new(format!("signals cannot be caught: {error}")))?;
-    let prepared = tokio::select! {
-        prepared = prepare(&context, &server, &undo) => prepared?,
-        () = interrupt.wait() => return Err(Failed::new("interrupted; this run has written nothing")),
-    };
-    let Some(Confirmed { client, mut changes, findings, mut goal }) = prepared else { return Ok(()) };
-    let pending = changes.totals()?.with(Outcome::Pending);
-    let mut lost = Lost::default();
-    if pending > 0 {
-        changes.confirm()?;
-        let mut progress = Progress::new(usize::try_from(pending).unwrap_or(usize::MAX));
-        let mut report = |keys| progress.add(keys);
-        let written = tokio::select! {
-            written = changes.write(&client, &mut report) => written.map_err(Failed::from),
-            () = interrupt.wait() => Err(Failed::new("interrupted")),
+    tokio::select! {
+        done = work => done,
+        () = interrupt.wait() => Err(Failed::new(why)),
+    }
+}
+
+impl Run<'_> {
+    /// The state to go back to; `None` for deletions, and for an undo that is resumed.
+    async fn settle(&mut self, past: &mut Past<'_>) -> Done<Option<Until>> {
+        let Run { request, kubernetes, .. } = *self;
+        Ok(match &request.target {
+            Target::State(until) => Some(*until),
+            Target::Before(time) => Some(moment::before(&self.undo, request.context, *time).await?),
+            Target::Resume => {
+                // The journal has only what was confirmed.
+                self.undo.actions = &[Action::BringBack, Action::ChangeBack];
+                None
+            }
+            Target::Deletions(named) => {
+                let choice = Search { request, undo: &self.undo, kubernetes }.choose(past, named).await?;
+                if request.wants_more_than_deleted() {
+                    return Ok(Some(Until::Revision(choice.chosen.revision)));
+                }
+                (self.undo.actions, self.choice) = (&[Action::BringBack], Some(choice));
+                None
+            }
+        })
+    }
+
+    async fn compare(
+        &self,
+        mut input: Input<'_>,
+        source: Option<&backup::past::Source>,
+        past: &mut Past<'_>,
+    ) -> Done<Listing> {
+        let reading = Reading::new();
+        let report = |step| match step {
+            Step::Reading(progress) => reading.hear(progress),
+            Step::Compared(keys) => reading.show(&format!("{} compared", listing::keys(keys))),
         };
-        drop(progress);
-        written.map_err(|failed| unfinished(failed, "--resume", undo.source.is_none()))?;
-        let mut note = |change: Change| lost.add(shown(&change.key));
-        let verified = tokio::select! {
-            verified = changes.verify(&client, &mut note) => verified.map_err(Failed::from),
-            () = interrupt.wait() => Err(Failed::new("interrupted")),
+        let mut changes = match input.goal {
+            _ if self.request.is_namespace => None,
+            Some(goal) => Some(self.undo.compare(goal, past, &report).await?),
+            None => Some(self.undo.resume(source, past, &report).await?),
         };
-        if let Err(failed) = verified {
-            goal.left(
-                format!("the written keys were not read again: {}", failed.what),
-                "--dry-run compares them",
-            );
+        drop(reading);
+        let objects = self.kubernetes.plan(&self.undo, &mut input, changes.as_mut(), past).await?;
+        let (revision, time) =
+            changes.as_ref().map_or((input.revision, input.time), |own| (own.revision, own.time));
+        let (title, time) = match &self.choice {
+            Some(Choice { title: Some(title), time, .. }) => (title.clone(), *time),
+            _ => (past::moment(revision, time), time),
+        };
+        Ok(Listing { changes, objects, revision, time, title })
+    }
+
+    /// Checks the differences against the cluster, shows them, and asks for confirmation. `None` for a dry run.
+    async fn ask(&self, mut listing: Listing) -> Done<Option<(Listing, Goal)>> {
+        let Run { request, undo, server, .. } = self;
+        let (context, flags) = (request.context, &request.context.flags);
+        let store = Store { client: undo.client, prefixes: undo.prefixes };
+        let mut findings = server.check(&self.needs(&listing)?, store).await?;
+        if findings.has_refusals() {
+            self.kubernetes.refuse(&mut listing.objects, undo.actions, &mut findings)?;
+        }
+        let room = room(context, undo.client, &listing).await?;
+
+        let totals = listing.totals()?;
+        let (summary, is_resumed) = (listing.summary(&totals), request.target == Target::Resume);
+        if flags.get(flag::DRY_RUN) {
+            listing.result(context.format, &totals, true)?;
+        } else if is_resumed {
+            output::eprint_text(&format!("resuming: {summary}\n"));
+        } else {
+            listing.preview()?;
+        }
+        let is_cautious = self.choice.is_some() && !request.has_only;
+        let moment = if is_cautious { request.at_revision(listing.revision) } else { String::new() };
+        output::eprint_text(&(listing.about_left_out(&totals) + &listing.objects.notes(&moment)));
+        let rest = self.rest();
+        if let Some((what, command)) = &rest {
+            output::eprint_text(&format!("{what}. For all that the deletion took: {command}\n"));
+        } else if listing.lines().next().is_none() && !is_resumed && !request.is_namespace {
+            moment::explain_nothing(request, undo, listing.revision).await?;
+        }
+
+        let is_question = !is_resumed && totals.with(Sort::Pending) > 0;
+        let mut plan = checked_plan(summary.clone(), &findings, &room).asks_if(is_question);
+        self.choice.iter().flat_map(|choice| &choice.not_checked).for_each(|what| plan.not_checked(what));
+        let Some(mut goal) = ask(context, undo.client, plan, &room).await? else { return Ok(None) };
+        if is_question && flags.get(flag::YES) {
+            output::eprint_text(&format!("{summary}\n"));
+        } else if is_question {
+            server.confirm(&self.needs(&listing)?, store, &findings).await?;
+        }
+        if flags.get(flag::RESTART) {
+            undo.abandon().await?;
+        }
+        findings.problems().for_each(|(what, cure)| goal.left(what, cure));
+        rest.into_iter().for_each(|(what, command)| goal.left(what, command));
+        Ok(Some((listing, goal)))
+    }
+
+    fn needs(&self, listing: &Listing) -> Done<Needs> {
+        let mut needs = Needs::default();
+        for write in writes(listing) {
+            let write = write?;
+            write.value.iter().for_each(|value| self.server.add(&mut needs, &write.key, value));
+        }
+        Ok(needs)
+    }
+
+    /// The dependents that lie outside the selection, and the command that brings them back.
+    fn rest(&self) -> Option<(String, String)> {
+        let rest = &self.choice.as_ref()?.rest;
+        let first: Vec<String> = rest.iter().take(NAMED_MAX).map(|key| shown(key)).collect();
+        let more = if rest.len() > NAMED_MAX { ", ..." } else { "" };
+        let count = output::count(rest.len() as i64, "dependent");
+        let what = format!("The selection leaves out {count}: {}{more}", first.join(", "));
+        Some((what, self.whole(rest.first()?)?))
+    }
+
+    /// The command for all that the chosen deletions took below the API server's prefix of a key.
+    fn whole(&self, key: &[u8]) -> Option<String> {
+        let choice = self.choice.as_ref().filter(|choice| choice.is_wider)?;
+        Some(self.request.for_prefix(&self.kubernetes.root_of(key)?, &choice.flags))
+    }
+
+    /// Writes, reads the keys again, and prints the result.
+    async fn write(&self, mut listing: Listing, mut goal: Goal) -> Done {
+        let (request, client) = (self.request, self.undo.client);
+        let target = self
+            .choice
+            .as_ref()
+            .map_or_else(|| request.at_revision(listing.revision), |own| own.flags.clone());
+        let pending = listing.totals()?.with(Sort::Pending);
+        let mut lost = Vec::new();
+        if pending > 0 {
+            let mut progress = Progress::new(usize::try_from(pending).unwrap_or(usize::MAX));
+            let mut report = || progress.add(1);
+            listing.changes.iter_mut().try_for_each(undo::Changes::confirm)?;
+            let write = async {
+                if let Some(changes) = &listing.changes {
+                    changes.write(client, &mut report).await?;
+                }
+                listing.objects.write(&self.undo, &mut report).await
+            };
+            let written = interruptible("interrupted", write).await;
+            drop(progress);
+            written.map_err(|failed| self.unfinished(failed, &target))?;
+            let verify = async {
+                if let Some(changes) = &listing.changes {
+                    changes.verify(client, &mut |key| lost.push(shown(key))).await?;
+                }
+                listing.objects.verify(client, &mut |name| lost.push(name)).await
+            };
+            if let Err(failed) = interruptible("interrupted", verify).await {
+                goal.left(
+                    format!("the written keys were not read again: {}", failed.what),
+                    "--dry-run compares them",
+                );
+            }
+        }
+        let totals = listing.totals()?;
+        listing.result(request.context.format, &totals, false)?;
+        if let skipped @ 1.. = totals.skipped() {
+            let blocked = listing.objects.lines().find(|line| line.sort == Sort::Blocked);
+            let cure = match blocked.and_then(|line| self.whole(&line.key)).filter(|_| self.rest().is_none())
+            {
+                Some(command) => format!("remove the causes; or, for all that the deletion took: {command}"),
+                None => format!("remove the causes, and compare them again: {}", request.again(&target)),
+            };
+            goal.left(format!("{} not written", listing.count(skipped)), cure);
+        }
+        if !lost.is_empty() {
+            let (count, first) =
+                (listing.count(lost.len() as u64), lost[..lost.len().min(NAMED_MAX)].join(", "));
+            let what = format!("another client has repeated the mistake for {count}: {first}");
+            goal.left(what, "stop what deletes or writes them, and undo again");
+        }
+        listing.changes.map_or(Ok(()), undo::Changes::finish)?;
+        goal.reached().map_err(|mut failed| {
+            failed.code = INCOMPLETE;
+            failed
+        })
+    }
+
+    /// Says how to go on after a write has failed. A namespace has no journal: its plan is made from what is missing.
+    fn unfinished(&self, failed: Failed, target: &str) -> Failed {
+        let request = self.request;
+        let how = if request.is_namespace {
+            request.again(target)
+        } else {
+            "the same command with --resume".to_owned()
+        };
+        let is_from_history = !request.context.flags.changed(flag::FROM);
+        let warning = if is_from_history {
+            " Do not compact before: it may come from the cluster's history."
+        } else {
+            ""
+        };
+        // The error's own remedy is printed after this message.
+        output::eprint_text(&format!("The undo is unfinished: {how} writes the rest.{warning}\n"));
+        match failed.reason {
+            Some(Reason::NoSpace) => failed.next(format!("{how}, which says how much room is missing")),
+            _ => failed,
         }
     }
-    let totals = changes.totals()?;
-    listing::result(context.format, &changes, &totals, false)?;
-    let revision = changes.revision;
-    changes.finish()?;
-    if let skipped @ 1.. = listing::skipped(&totals) {
-        let again = format!(
-            "the same command with --revision {revision}{} instead of --at compares them again",
-            moment::only(&context)
-        );
-        goal.left(format!("{} not written", listing::keys(skipped)), again);
-    }
-    lost.note("key", &mut goal);
-    finish(goal, &findings)
 }
 
-/// The keys or objects that were written, and that another client has deleted or created again.
-#[derive(Default)]
-struct Lost {
-    count: i64,
-    first: Vec<String>,
-}
-
-impl Lost {
-    fn add(&mut self, name: String) {
-        self.count += 1;
-        self.first.extend((self.first.len() < NAMED_MAX).then_some(name));
-    }
-
-    fn note(self, noun: &str, goal: &mut Goal) {
-        if self.count > 0 {
-            let (count, first) = (output::count(self.count, noun), self.first.join(", "));
-            goal.left(
-                format!("another client has repeated the mistake for {count}: {first}"),
-                STOP_THE_CAUSE,
-            );
-        }
-    }
-}
-
-/// The end of both forms.
-fn finish(mut goal: Goal, findings: &Findings) -> Done {
-    findings.problems().for_each(|(what, cure)| goal.left(what, cure));
-    goal.reached().map_err(|mut failed| {
-        failed.code = INCOMPLETE;
-        failed
-    })
-}
-
-/// Says how to go on after a write has failed. `flags` make the same command write the rest.
-fn unfinished(failed: Failed, flags: &str, is_from_history: bool) -> Failed {
-    let warning =
-        if is_from_history { " Do not compact before: it comes from the cluster's history." } else { "" };
-    // The error's own remedy is printed after this message.
-    output::eprint_text(&format!(
-        "The undo is unfinished: the same command with {flags} writes the rest.{warning}\n"
-    ));
-    match failed.reason {
-        Some(Reason::NoSpace) => failed.next(format!("{flags}, which says how much room is missing")),
-        _ => failed,
-    }
+/// The writes that are not done yet.
+fn writes(listing: &Listing) -> impl Iterator<Item = Done<Write>> {
+    let keys = listing.changes.iter().flat_map(undo::Changes::pending).map(|write| Ok(write?));
+    keys.chain(listing.objects.puts().cloned().map(Ok))
 }
 
 /// The plan with what could not be checked. Prints what cannot be written.
@@ -152,166 +367,15 @@ fn checked_plan(summary: String, findings: &Findings, room: &Verdict) -> Plan {
     plan
 }
 
-/// As in `get`, an argument is a key. [`moment::settle`] makes it the only prefix.
-fn is_one_key(context: &Context) -> bool {
-    !context.args.is_empty()
-}
-
-/// The prefixes, if the flags agree with each other.
-fn prefixes(context: &Context) -> Done<Vec<Vec<u8>>> {
-    let flags = &context.flags;
-    if !flags.changed(flag::PREFIX) {
-        return Err(Failed::misused("--prefix is missing").next(
-            "--prefix app/, --prefix '' for all keys, or one key; or --namespace NAME for Kubernetes",
-        ));
-    }
-    if flags.changed(flag::RESOURCE) {
-        return Err(Failed::misused("--resource needs --namespace"));
-    }
-    let prefixes: Vec<Vec<u8>> =
-        flags.get(flag::KEY_PREFIXES).iter().map(|prefix| words::to_bytes(prefix)).collect();
-    let mut named = prefixes.iter().filter_map(|prefix| Own::of(prefix));
-    if let Some(own) = named.find(|own| own.rules().undo == Included::Never) {
-        return Err(Failed::misused(format!(
-            "the keys below {} are {}, which is never undone: it describes what runs now",
-            own.prefix(),
-            own.title()
-        )));
-    }
-    if flags.get(flag::RESUME) && flags.get(flag::RESTART) {
-        return Err(Failed::misused("--resume and --restart cannot be given together"));
-    }
-    Ok(prefixes)
-}
-
-fn settings(context: &Context) -> Done<Undo> {
-    let flags = &context.flags;
-    Ok(Undo {
-        prefixes: prefixes(context)?,
-        is_one_key: is_one_key(context),
-        source: past::source(context)?,
-        until: until(context)?,
-        actions: actions(context)?,
-        include_leased: flags.get(flag::INCLUDE_LEASED),
-        other_cluster: flags.get(flag::OTHER_CLUSTER),
-        key: crate::commands::encryption::key(context)?,
-    })
-}
-
-/// The actions in `--only`.
-fn actions(context: &Context) -> Done<Vec<Action>> {
-    let action = |word: &String| match word.trim() {
-        "deleted" => Ok(Action::BringBack),
-        "changed" => Ok(Action::ChangeBack),
-        "created" => Ok(Action::Delete),
-        other => Err(Failed::misused(format!("--only does not accept {other:?}"))
-            .next("deleted, changed or created, separated by commas")),
-    };
-    let actions = context.flags.get(flag::ONLY).iter().map(action).collect::<Done<Vec<_>>>()?;
-    if actions.is_empty() {
-        return Err(
-            Failed::misused("--only is empty").next("deleted, changed or created, separated by commas")
-        );
-    }
-    Ok(actions)
-}
-
-/// An undo that may begin.
-struct Confirmed {
-    client: Client,
-    changes: Changes,
-    findings: Findings,
-    goal: Goal,
-}
-
-/// Finds the differences, checks them against the cluster, and asks for confirmation. `None` for a dry run.
-async fn prepare(context: &Context, server: &ApiServer, undo: &Undo) -> Done<Option<Confirmed>> {
-    let flags = &context.flags;
-    let client = context.connect().await?;
-    let is_dry = flags.get(flag::DRY_RUN);
-    // By now, "10m ago" may refer to a time after the mistake being undone, so rerunning the command must not silently
-    // start over.
-    if !is_dry && !flags.get(flag::RESUME) && undo.is_unfinished(&client).await? && !flags.get(flag::RESTART)
-    {
-        return Err(Failed::misused("an earlier undo of this prefix is unfinished")
-            .next("--resume finishes it as it was confirmed; --restart compares the keys again"));
-    }
-    let reading = Reading::new();
-    let report = |step| match step {
-        Step::Reading(progress) => reading.hear(progress),
-        Step::Compared(keys) => reading.show(&format!("{} compared", listing::keys(keys))),
-    };
-    let changes = if flags.get(flag::RESUME) {
-        undo.resume(&client, &report).await
-    } else {
-        undo.compare(&client, &report).await
-    };
-    reading.wipe();
-    let mut changes = changes?;
-
-    let mut needs = Needs::default();
-    for write in changes.pending() {
-        let write = write?;
-        if write.value.as_deref().is_some_and(is_being_deleted) {
-            let key = shown(&write.key);
-            return Err(Failed::new(format!(
-                "not done: Kubernetes was already deleting {key}, and would do so again"
-            ))
-            .next(
-                "--before with the revision at which `mainstay history` first shows its deletionTimestamp",
-            ));
-        }
-        write.value.iter().for_each(|value| server.add(&mut needs, &write.key, value));
-    }
-    let store = Store { client: &client, prefixes: &undo.prefixes };
-    let findings = server.check(&needs, store).await?;
-    if findings.has_refusals() {
-        changes.hold_back(|write| {
-            write.value.as_ref().is_some_and(|value| server.refusal(&findings, &write.key, value).is_some())
-        })?;
-    }
-    let room = room(context, &client, &changes).await?;
-
-    let totals = changes.totals()?;
-    let summary = listing::summary(&changes, &totals);
-    let is_question = !flags.get(flag::RESUME) && totals.with(Outcome::Pending) > 0;
-    if is_dry {
-        listing::result(context.format, &changes, &totals, true)?;
-    } else if flags.get(flag::RESUME) {
-        output::eprint_text(&format!("resuming: {summary}\n"));
-    } else {
-        listing::preview(&changes, &totals)?;
-    }
-    if changes.iter().next().is_none() && !flags.get(flag::RESUME) {
-        moment::check_keys_exist(context, &client).await?;
-        output::eprint_text(&moment::why_nothing(context, changes.revision));
-    }
-    let plan = checked_plan(summary.clone(), &findings, &room).asks_if(is_question);
-    let Some(goal) = ask(context, &client, plan, &room).await? else { return Ok(None) };
-    if is_question && flags.get(flag::YES) {
-        output::eprint_text(&format!("{summary}\n"));
-    } else if is_question {
-        server.confirm(&needs, store, &findings).await?;
-    }
-    if flags.get(flag::RESTART) {
-        undo.abandon(&client).await?;
-    }
-    Ok(Some(Confirmed { client, changes, findings, goal }))
-}
-
-fn is_being_deleted(value: &[u8]) -> bool {
-    let crate::kubernetes::Decoded::Object(object) = crate::kubernetes::decode(value) else { return false };
-    serde_json::json!(object)["metadata"]["deletionTimestamp"].is_string()
-}
-
-async fn room(context: &Context, client: &Client, changes: &Changes) -> Done<Verdict> {
+async fn room(context: &Context, client: &Client, listing: &Listing) -> Done<Verdict> {
     let mut room = Room::survey(context, client).await;
-    for write in changes.pending() {
-        let write = write?;
-        let (key, is_new, is_leased) = (&write.key[..], write.is_new, write.is_leased);
-        match &write.value {
-            Some(value) => room.put(Put { key, value_len: value.len(), is_new, is_leased }),
-            None => room.delete(key),
+    for write in writes(listing) {
+        let Write { key, value, lease, shown } = write?;
+        match value {
+            Some(value) => {
+                room.put(Put { key: &key, value_len: value.len(), is_new: shown == 0, is_leased: lease != 0 })
+            }
+            None => room.delete(&key),
         }
     }
     Ok(room.check().await)
@@ -331,18 +395,4 @@ async fn ask(context: &Context, client: &Client, plan: Plan, room: &Verdict) -> 
     let goal = plan.ask(context, Some(client)).await?;
     room.fits()?;
     Ok(goal)
-}
-
-#[cfg(test)]
-mod tests {
-    use quota::{Exceeded, Name, Resource, Scope, Target};
-
-    #[test]
-    fn only_a_write_rate_is_waited_for() {
-        for resource in [Resource::Bytes, Resource::Keys, Resource::WriteRate] {
-            let target = Target { scope: Scope::Prefix, name: Name(b"a/".into()) };
-            let message = Exceeded { target, child: None, resource, used: 1, wanted: 1, max: 1 }.to_string();
-            assert_eq!(backup::undo::is_rate_limit(&message), resource == Resource::WriteRate, "{message}");
-        }
-    }
 }

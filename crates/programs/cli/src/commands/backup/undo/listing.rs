@@ -1,38 +1,77 @@
-//! Prints the differences of an undo. They are read from its journal one by one, so that memory stays bounded. Values are
-//! never printed: they may be secrets.
+//! Prints the differences of an undo. Those of keys are read from its journal one by one, so that memory stays bounded.
+//! Values are never printed: they may be secrets.
 
-use backup::undo::{Action, Change, Changes, Outcome, Totals};
+use backup::{
+    Time,
+    undo::{Action, Changes, Outcome},
+};
+use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
+use super::objects::Objects;
 use crate::{
-    commands::backup::{bytes, past},
+    commands::backup::bytes,
     fail::Done,
     kv,
     output::{self, Format, shown},
     table::Row,
 };
 
-/// Maximum number of keys of each kind that are shown before the confirmation prompt.
-const PREVIEW_KEYS: u64 = 20;
+/// Maximum number of lines of each kind before the confirmation prompt. All objects that cannot return are shown.
+const PREVIEW_LINES: u64 = 20;
 const ACTIONS: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];
-/// The outcomes of keys whose planned write was skipped.
-const SKIPPED: [Outcome; 4] = [Outcome::Conflict, Outcome::LeaseLost, Outcome::TooLarge, Outcome::HeldBack];
-/// The outcomes of keys that were excluded from the start.
-const LEFT_OUT: [Outcome; 2] = [Outcome::LeaseExpired, Outcome::Leased];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sort {
+    Pending,
+    Written,
+    /// It is not meant to be written.
+    LeftOut,
+    /// It should be written, and cannot.
+    Blocked,
+    /// Its write has failed.
+    Failed,
+}
+
+/// A key or an object that differs.
+pub(super) struct Line {
+    pub(super) key: Bytes,
+    /// The kind and the name, in an undo of a namespace.
+    pub(super) object: Option<(String, String)>,
+    pub(super) action: Action,
+    /// Its name in JSON.
+    pub(super) outcome: &'static str,
+    pub(super) sort: Sort,
+    /// Why it is not written.
+    pub(super) why: String,
+}
+
+/// The outcome's name in JSON, its sort, and the reason why a key is not written.
+pub(super) fn words(outcome: Outcome) -> (&'static str, Sort, String) {
+    let (name, sort, why) = match outcome {
+        Outcome::Pending => ("pending", Sort::Pending, ""),
+        Outcome::Written | Outcome::Void => ("written", Sort::Written, ""),
+        Outcome::LeaseExpired => ("lease_expired", Sort::LeftOut, "its lease has expired"),
+        Outcome::Leased => {
+            ("leased", Sort::LeftOut, "it has another lease now, or its holder may have given it up")
+        }
+        Outcome::Stays => ("stays", Sort::LeftOut, "it was created since; kubectl can delete it"),
+        Outcome::Conflict => {
+            ("conflict", Sort::Failed, "it, or a key that it needs, was changed after it was shown")
+        }
+        Outcome::LeaseLost => ("lease_lost", Sort::Failed, "its lease expired after it was shown"),
+        Outcome::TooLarge => {
+            ("too_large", Sort::Failed, "it is larger than the server's --max-request-bytes")
+        }
+    };
+    (name, sort, why.to_owned())
+}
 
 pub(super) fn keys(number: u64) -> String {
     output::count(bytes(number), "key")
 }
 
-pub(super) fn skipped(totals: &Totals) -> u64 {
-    SKIPPED.iter().map(|outcome| totals.with(*outcome)).sum()
-}
-
-fn left_out(totals: &Totals) -> u64 {
-    LEFT_OUT.iter().map(|outcome| totals.with(*outcome)).sum()
-}
-
-pub(super) fn action_name(action: Action) -> &'static str {
+fn action_name(action: Action) -> &'static str {
     match action {
         Action::BringBack => "bring back",
         Action::ChangeBack => "change back",
@@ -40,135 +79,210 @@ pub(super) fn action_name(action: Action) -> &'static str {
     }
 }
 
-/// The outcome's name in JSON, and the reason why a key is not written.
-fn outcome_name(outcome: Outcome) -> (&'static str, &'static str) {
-    match outcome {
-        Outcome::Pending => ("pending", ""),
-        Outcome::Written => ("written", ""),
-        Outcome::LeaseExpired => ("lease_expired", "its lease has expired"),
-        Outcome::Leased => ("leased", "it has another lease now, or its holder may have given it up"),
-        Outcome::Conflict => ("conflict", "it was changed after it was shown"),
-        Outcome::LeaseLost => ("lease_lost", "its lease expired after it was shown"),
-        Outcome::TooLarge => ("too_large", "it is larger than the server's --max-request-bytes"),
-        Outcome::HeldBack => ("unreadable", "the API server may be unable to read it"),
+impl Line {
+    pub(super) fn title(&self) -> String {
+        self.object
+            .as_ref()
+            .map_or_else(|| shown(&self.key), |(kind, name)| shown(format!("{kind} {name}").as_bytes()))
     }
-}
 
-fn line(change: &Change) -> String {
-    let key = shown(&change.key);
-    match (change.outcome, outcome_name(change.outcome).1) {
-        (_, "") => format!("{:11}  {key}\n", action_name(change.action)),
-        (outcome, why) if LEFT_OUT.contains(&outcome) => format!("left out     {key}  ({why})\n"),
-        (_, why) => format!("not written  {key}  ({why})\n"),
+    fn text(&self) -> String {
+        let word = match self.sort {
+            Sort::Pending | Sort::Written => action_name(self.action),
+            Sort::LeftOut if self.outcome == "stays" => "stays",
+            Sort::LeftOut => "left out",
+            Sort::Blocked if self.object.is_some() => "cannot return",
+            Sort::Blocked | Sort::Failed => "not written",
+        };
+        let width = if self.object.is_some() { 13 } else { 11 };
+        let why =
+            if self.why.is_empty() { String::new() } else { format!("  ({})", shown(self.why.as_bytes())) };
+        format!("{word:width$}  {}{why}\n", self.title())
     }
-}
 
-fn state(changes: &Changes) -> String {
-    past::moment(changes.revision, changes.time)
-}
-
-/// What is still to be written, in one line.
-pub(super) fn summary(changes: &Changes, totals: &Totals) -> String {
-    let part = |action| format!("{} to {}", totals.of(action, Outcome::Pending), action_name(action));
-    let held = match totals.with(Outcome::HeldBack) {
-        0 => String::new(),
-        some => format!(", {some} cannot return"),
-    };
-    format!("back to {}: {}{held}", state(changes), ACTIONS.map(part).join(", "))
-}
-
-/// What differs and stays, with the flags that would write it.
-fn about_left_out(changes: &Changes, totals: &Totals) -> String {
-    let mut lines = match left_out(totals) {
-        0 => String::new(),
-        some => format!("{} left out because of leases; --include-leased writes them, too\n", keys(some)),
-    };
-    for own in &changes.own_left_out {
-        lines.push_str(&format!("{} stay as they are; --prefix {} undoes them\n", own.title(), own.prefix()));
-    }
-    lines
-}
-
-/// Shows the first keys of each kind on standard error, where the prompt follows.
-pub(super) fn preview(changes: &Changes, totals: &Totals) -> Done {
-    let mut kinds: [(u64, String); ACTIONS.len() + 1] = Default::default();
-    for change in changes.iter() {
-        let change = change?;
-        let kind = if change.outcome == Outcome::Pending { change.action as usize } else { ACTIONS.len() };
-        let (count, lines) = &mut kinds[kind];
-        *count += 1;
-        if *count <= PREVIEW_KEYS {
-            lines.push_str(&line(&change));
+    fn row(&self) -> Row {
+        let mut fields = Map::new();
+        kv::put_bytes(&mut fields, "key", &self.key);
+        fields.insert("action".into(), json!(action_name(self.action).replace(' ', "_")));
+        fields.insert("outcome".into(), json!(self.outcome));
+        if self.object.is_some() || self.sort == Sort::Blocked {
+            fields.insert("reason".into(), json!(Some(&self.why).filter(|why| !why.is_empty())));
         }
+        let Some((kind, name)) = &self.object else {
+            return Row { fields, cells: vec![shown(&self.key)], tone: None };
+        };
+        fields.extend([("kind".into(), json!(kind)), ("name".into(), json!(name))]);
+        Row { fields, cells: vec![format!("{kind}/{name}")], tone: None }
     }
-    for (count, lines) in kinds {
-        output::eprint_text(&lines);
-        if count > PREVIEW_KEYS {
-            output::eprint_text(&format!(
-                "             and {} more; --dry-run lists all\n",
-                count - PREVIEW_KEYS
+}
+
+/// The number of differences for each action and sort.
+#[derive(Default)]
+pub(super) struct Totals {
+    counts: [[u64; Sort::Failed as usize + 1]; ACTIONS.len()],
+    /// Those that are left out because of leases.
+    leased: u64,
+}
+
+impl Totals {
+    fn each(&self, sort: Sort) -> [u64; ACTIONS.len()] {
+        self.counts.map(|counts| counts[sort as usize])
+    }
+
+    pub(super) fn with(&self, sort: Sort) -> u64 {
+        self.each(sort).iter().sum()
+    }
+
+    pub(super) fn skipped(&self) -> u64 {
+        self.with(Sort::Blocked) + self.with(Sort::Failed)
+    }
+}
+
+/// All differences of an undo.
+pub(super) struct Listing {
+    /// `None` for a namespace.
+    pub(super) changes: Option<Changes>,
+    pub(super) objects: Objects,
+    /// The state that it goes back to: its revision, its time or that of the deletion, and its description.
+    pub(super) revision: i64,
+    pub(super) time: Option<Time>,
+    pub(super) title: String,
+}
+
+impl Listing {
+    pub(super) fn lines(&self) -> impl Iterator<Item = Done<Line>> {
+        let keys = self.changes.iter().flat_map(Changes::iter).map(|change| {
+            let change = change?;
+            let (outcome, sort, why) = words(change.outcome);
+            Ok(Line { key: change.key, object: None, action: change.action, outcome, sort, why })
+        });
+        keys.chain(self.objects.lines().map(Ok))
+    }
+
+    pub(super) fn totals(&self) -> Done<Totals> {
+        let mut totals = Totals::default();
+        for entry in self.changes.iter().flat_map(Changes::outcomes) {
+            let (action, outcome) = entry?;
+            totals.counts[action as usize][words(outcome).1 as usize] += 1;
+            totals.leased += u64::from(matches!(outcome, Outcome::Leased | Outcome::LeaseExpired));
+        }
+        self.objects.lines().for_each(|line| totals.counts[line.action as usize][line.sort as usize] += 1);
+        Ok(totals)
+    }
+
+    pub(super) fn count(&self, number: u64) -> String {
+        output::count(bytes(number), if self.changes.is_some() { "key" } else { "object" })
+    }
+
+    /// What is still to be written, in one line.
+    pub(super) fn summary(&self, totals: &Totals) -> String {
+        let [back, changed, deleted] = totals.each(Sort::Pending);
+        let rest = match (self.changes.is_some(), totals.with(Sort::Blocked)) {
+            (true, 0) => format!("{deleted} to delete"),
+            (true, blocked) => format!("{deleted} to delete, {blocked} cannot return"),
+            (false, blocked) => format!("{blocked} cannot return"),
+        };
+        format!("back to {}: {back} to bring back, {changed} to change back, {rest}", self.title)
+    }
+
+    /// What differs and stays, with the flags that would write it.
+    pub(super) fn about_left_out(&self, totals: &Totals) -> String {
+        let mut lines = match totals.leased {
+            0 => String::new(),
+            some => format!("{} left out because of leases; --include-leased writes them, too\n", keys(some)),
+        };
+        for own in self.changes.iter().flat_map(|changes| &changes.own_left_out) {
+            lines.push_str(&format!(
+                "{} stay as they are; --prefix {} undoes them\n",
+                own.title(),
+                own.prefix()
             ));
         }
+        lines
     }
-    output::eprint_text(&about_left_out(changes, totals));
-    Ok(())
-}
 
-fn row(change: &Change) -> Row {
-    let mut fields = Map::new();
-    kv::put_bytes(&mut fields, "key", &change.key);
-    fields.insert("action".into(), json!(action_name(change.action).replace(' ', "_")));
-    fields.insert("outcome".into(), json!(outcome_name(change.outcome).0));
-    Row { fields, cells: vec![shown(&change.key)], tone: None }
-}
+    /// Shows the first lines of each kind on standard error, where the prompt follows.
+    pub(super) fn preview(&self) -> Done {
+        let mut kinds: [(u64, String); ACTIONS.len() + 1] = Default::default();
+        let mut blocked = String::new();
+        for line in self.lines() {
+            let line = line?;
+            let (count, lines) = match line.sort {
+                Sort::Pending => &mut kinds[line.action as usize],
+                Sort::Blocked => {
+                    blocked.push_str(&line.text());
+                    continue;
+                }
+                Sort::Written | Sort::LeftOut | Sort::Failed => &mut kinds[ACTIONS.len()],
+            };
+            *count += 1;
+            if *count <= PREVIEW_LINES {
+                lines.push_str(&line.text());
+            }
+        }
+        for (count, lines) in kinds {
+            output::eprint_text(&lines);
+            if count > PREVIEW_LINES {
+                output::eprint_text(&format!(
+                    "             and {} more; --dry-run lists all\n",
+                    count - PREVIEW_LINES
+                ));
+            }
+        }
+        output::eprint_text(&blocked);
+        Ok(())
+    }
 
-/// Prints the result on standard output.
-pub(super) fn result(format: Format, changes: &Changes, totals: &Totals, is_dry: bool) -> Done {
-    match format {
-        Format::Plain | Format::Table => plain(changes, totals, is_dry),
-        Format::Json => document(changes, totals),
-        Format::Jsonl | Format::Yaml | Format::Name => {
-            changes.iter().try_for_each(|change| output::one(format, row(&change?), ""))
+    /// Prints the result on standard output.
+    pub(super) fn result(&self, format: Format, totals: &Totals, is_dry: bool) -> Done {
+        match format {
+            Format::Plain | Format::Table => self.plain(totals, is_dry),
+            Format::Json => self.document(totals),
+            Format::Jsonl | Format::Yaml | Format::Name => {
+                self.lines().try_for_each(|line| output::one(format, line?.row(), ""))
+            }
         }
     }
-}
 
-fn plain(changes: &Changes, totals: &Totals, is_dry: bool) -> Done {
-    for change in changes.iter() {
-        let change = change?;
-        if SKIPPED.contains(&change.outcome) || is_dry && change.outcome != Outcome::Written {
-            output::say(line(&change))?;
+    fn plain(&self, totals: &Totals, is_dry: bool) -> Done {
+        let is_by_key = self.changes.is_some();
+        for line in self.lines() {
+            let line = line?;
+            let is_missed = line.sort == Sort::Failed || line.sort == Sort::Blocked && is_by_key;
+            if is_missed || is_dry && line.sort != Sort::Written {
+                output::say(line.text())?;
+            }
         }
+        let ([back, changed, deleted], written) = (totals.each(Sort::Written), totals.with(Sort::Written));
+        output::say(match (is_by_key, self.count(back)) {
+            _ if is_dry => return Ok(()),
+            (true, _) if written + totals.skipped() == 0 => format!("nothing to write for {}\n", self.title),
+            (true, back) => format!("{back} brought back, {changed} changed back, {deleted} deleted\n"),
+            (false, _) if written == 0 => format!("nothing written for revision {}\n", self.revision),
+            (false, back) => format!("{back} brought back, {changed} changed back\n"),
+        })
     }
-    if is_dry {
-        output::eprint_text(&about_left_out(changes, totals));
-        return Ok(());
-    }
-    let [brought, changed, deleted] = ACTIONS.map(|action| totals.of(action, Outcome::Written));
-    output::say(match brought + changed + deleted + skipped(totals) {
-        0 => format!("nothing to write for {}\n", state(changes)),
-        _ => format!("{} brought back, {changed} changed back, {deleted} deleted\n", keys(brought)),
-    })
-}
 
-/// One JSON document, with a line for each key.
-fn document(changes: &Changes, totals: &Totals) -> Done {
-    let head = [
-        ("revision", json!(changes.revision)),
-        ("time", json!(changes.time.map(|time| time.to_string()))),
-        ("pending", json!(totals.with(Outcome::Pending))),
-        ("written", json!(totals.with(Outcome::Written))),
-        ("skipped", json!(skipped(totals))),
-        ("left_out", json!(left_out(totals))),
-    ];
-    let head = head.map(|(name, value)| format!("  \"{name}\": {value},\n")).concat();
-    output::say(format!("{{\n{head}  \"keys\": ["))?;
-    for (at, change) in changes.iter().enumerate() {
-        output::say(format!(
-            "{}\n    {}",
-            if at == 0 { "" } else { "," },
-            Value::Object(row(&change?).fields)
-        ))?;
+    /// One JSON document, with a line for each key.
+    fn document(&self, totals: &Totals) -> Done {
+        let head = [
+            ("revision", json!(self.revision)),
+            ("time", json!(self.time.map(|time| time.to_string()))),
+            ("pending", json!(totals.with(Sort::Pending))),
+            ("written", json!(totals.with(Sort::Written))),
+            ("skipped", json!(totals.skipped())),
+            ("left_out", json!(totals.with(Sort::LeftOut))),
+        ];
+        let head = head.map(|(name, value)| format!("  \"{name}\": {value},\n")).concat();
+        let list = if self.changes.is_some() { "keys" } else { "objects" };
+        output::say(format!("{{\n{head}  \"{list}\": ["))?;
+        for (at, line) in self.lines().enumerate() {
+            let comma = if at == 0 { "" } else { "," };
+            output::say(usertext::escape::controls(format!(
+                "{comma}\n    {}",
+                Value::Object(line?.row().fields)
+            )))?;
+        }
+        output::say("\n  ]\n}\n")
     }
-    output::say("\n  ]\n}\n")
 }

@@ -1,7 +1,8 @@
 use kube_json::{Value, json};
 use proto::mvccpb::KeyValue;
 
-use super::{super::objects::Objects, *};
+use super::*;
+use crate::gather::Wanted;
 
 const ALL: [Action; 3] = [Action::BringBack, Action::ChangeBack, Action::Delete];
 
@@ -13,8 +14,13 @@ fn object(id: &str, more: Value) -> Object {
         kube_model::object::set(&mut tree, path, value.clone());
     }
     Object::new(
-        id.to_owned(),
-        KeyValue { value: tree.to_string().into(), mod_revision: 5, ..KeyValue::default() },
+        "",
+        KeyValue {
+            key: id.to_owned().into(),
+            value: tree.to_string().into(),
+            mod_revision: 5,
+            ..KeyValue::default()
+        },
     )
 }
 
@@ -30,62 +36,70 @@ fn owned(id: &str, owners: &[&str]) -> Object {
 
 fn encrypted(id: &str, value: &str, create_revision: i64) -> Object {
     Object::new(
-        id.to_owned(),
-        KeyValue { value: format!("k8s:enc:{value}").into(), create_revision, ..KeyValue::default() },
+        "",
+        KeyValue {
+            key: id.to_owned().into(),
+            value: format!("k8s:enc:{value}").into(),
+            create_revision,
+            ..KeyValue::default()
+        },
     )
 }
 
-fn states(mut earlier: Vec<Object>, live: Vec<Object>) -> States {
-    earlier.insert(0, plain("namespaces/a"));
-    let by_id =
-        |objects: Vec<Object>| -> Objects { objects.into_iter().map(|own| (own.id.clone(), own)).collect() };
-    States { earlier: by_id(earlier), live: by_id(live) }
+fn states(earlier: Vec<Object>, live: Vec<Object>) -> States {
+    let wanted = |object: Object| (object.pair.key.clone(), Wanted { object, survives: false, shown: None });
+    let live = live.into_iter().map(|object| (object.pair.key.clone(), object)).collect();
+    States { wanted: earlier.into_iter().map(wanted).collect(), live, ..States::default() }
 }
 
-fn with_plan<T>(states: &States, resources: &[&str], look: impl FnOnce(&Plan<'_>) -> T) -> Result<T, String> {
-    let catalog = Catalog::built_in();
-    let texts: Vec<String> = resources.iter().map(|text| (*text).to_owned()).collect();
-    let selection = Selection::parse(&texts, &catalog).map_err(|failed| failed.what)?;
-    let request = Request {
-        namespace: "a",
-        selection: &selection,
-        actions: &ALL,
-        catalog: &catalog,
-        now: Moment::now(),
-        refusal: &|put| put.value.ends_with(b"retired").then(String::new),
+fn plan(states: &States) -> Plan {
+    let refusal = |put: &Write| put.value.as_ref().unwrap().ends_with(b"retired").then(String::new);
+    Plan::new(&Request { actions: &ALL, is_by_key: false, now: Moment::now(), refusal: &refusal }, states)
+}
+
+/// The names in the order of writing, with a bar between groups, and the seconds before each later wave.
+fn order(states: &States) -> String {
+    let plan = plan(states);
+    let names =
+        |group: &Vec<usize>| Vec::from_iter(group.iter().map(|index| &plan.steps[*index].name[..])).join(" ");
+    let wave = |(delay, groups): (&Duration, &Vec<Vec<usize>>)| {
+        format!("{}s: {}", delay.as_secs(), Vec::from_iter(groups.iter().map(names)).join(" | "))
     };
-    Plan::new(&request, states).map(|plan| look(&plan)).map_err(|failed| failed.what)
+    Vec::from_iter(plan.waves.iter().map(wave)).join("; ")
 }
 
-/// The names in the order of writing, with a bar between groups.
-fn order(states: &States, resources: &[&str]) -> Result<String, String> {
-    with_plan(states, resources, |plan| {
-        let names = |group: &Vec<usize>| {
-            group.iter().map(|index| plan.steps[*index].object.name()).collect::<Vec<_>>().join(" ")
-        };
-        plan.groups.iter().map(names).collect::<Vec<_>>().join(" | ")
-    })
+/// The outcome of an object, and the values that are written for it.
+fn step(states: &States, key: &[u8]) -> (String, Vec<Value>) {
+    let Some(step) = plan(states).steps.into_iter().find(|step| step.key == key) else {
+        return ("none".to_owned(), Vec::new());
+    };
+    let name = match &step.outcome {
+        Outcome::Blocked(obstacle) => obstacle.name().to_owned(),
+        Outcome::Write(outcome) => format!("{outcome:?}"),
+        other => format!("{other:?}"),
+    };
+    let tree = |put: &Write| serde_json::from_slice(put.value.as_ref().unwrap()).unwrap_or_default();
+    (name, step.puts.iter().map(tree).collect())
 }
 
-/// The outcome of the first earlier object, and the values that are written for it.
+/// The step of the first earlier object, in a namespace that exists.
 fn verdict(earlier: Vec<Object>, mut live: Vec<Object>) -> (String, Vec<Value>) {
-    let id = earlier[0].id.clone();
+    let key = earlier[0].pair.key.clone();
     live.push(plain("namespaces/a"));
-    let look = |plan: &Plan<'_>| {
-        let Some(step) = plan.steps.iter().find(|step| step.object.id == id) else {
-            return ("none".to_owned(), Vec::new());
-        };
-        let name = match &step.outcome {
-            Outcome::Blocked(obstacle) => obstacle.name().to_owned(),
-            other => format!("{other:?}"),
-        };
-        (name, step.puts.iter().map(|put| serde_json::from_slice(&put.value).unwrap_or_default()).collect())
-    };
-    with_plan(&states(earlier, live), &[], look).unwrap()
+    step(&states(earlier, live), &key)
 }
 
-fn shop() -> States {
+fn crd(version: &str) -> Object {
+    object(
+        "apiextensions.k8s.io/customresourcedefinitions/tabs.x.io",
+        json!({"spec.versions": [{"name": version}]}),
+    )
+}
+
+#[test]
+fn owners_and_what_workloads_use_come_first() {
     let earlier = vec![
+        plain("namespaces/a"),
         plain("deployments/a/web"),
         owned("replicasets/a/web-1", &["web"]),
         owned("pods/a/web-1-x", &["web-1"]),
@@ -99,33 +113,56 @@ fn shop() -> States {
         owned("roles/a/hen", &["egg"]),
         owned("roles/a/egg", &["hen"]),
     ];
-    let names = json!({"spec.versions": [{"name": "v1"}], "spec.names.shortNames": ["tb"]});
-    states(earlier, vec![object("apiextensions.k8s.io/customresourcedefinitions/tabs.x.io", names)])
-}
-
-#[test]
-fn owners_and_what_workloads_use_come_first() {
     assert_eq!(
-        order(&shop(), &[]).unwrap(),
-        "a default kube-root-ca.crt | robot | login | data | tab | web both web-1 | egg hen"
+        order(&states(earlier, vec![crd("v1")])),
+        "0s: a kube-root-ca.crt default | robot | login | data | tab | web both web-1 | egg hen"
     );
 }
 
 #[test]
-fn a_resource_brings_its_dependents_and_its_namespace() {
-    assert_eq!(order(&shop(), &["deploy/web"]).unwrap(), "a | web both web-1");
-    assert_eq!(order(&shop(), &["Secret", "tb/tab"]).unwrap(), "a | login | tab both");
-    assert_eq!(order(&shop(), &["replicasets.apps"]).unwrap(), "a");
-    assert!(order(&shop(), &["deployments/other"]).unwrap_err().contains("had no \"deployments/other\""));
-    assert!(order(&shop(), &["deployments/"]).unwrap_err().contains("does not accept"));
+fn a_dependent_waits_until_the_garbage_collector_knows_an_owner_that_has_owners() {
+    let chain = || vec![plain("x.io/tabs/t"), owned("x.io/tabs/u", &["t"]), owned("clusterroles/v", &["u"])];
+    assert_eq!(order(&states(chain(), vec![crd("v1")])), "0s: t u; 2s: v");
+    let with_definition = [vec![crd("v1")], chain()].concat();
+    assert_eq!(order(&states(with_definition, Vec::new())), "0s: tabs.x.io | t; 2s: u; 35s: v");
 }
 
 #[test]
-fn a_namespace_that_is_being_deleted_is_refused() {
-    let ending = || object("namespaces/a", json!({"metadata.deletionTimestamp": "2026-01-01T00:00:00Z"}));
-    assert!(order(&states(vec![ending()], Vec::new()), &[]).unwrap_err().contains("already being deleted"));
-    assert!(order(&states(Vec::new(), vec![ending()]), &[]).unwrap_err().contains("still being deleted"));
-    assert!(order(&States::default(), &[]).unwrap_err().contains("there was no namespace"));
+fn a_survivor_gets_back_the_references_to_owners_that_exist() {
+    let survivor = |owners: Value| object("clusterroles/s", json!({"metadata.ownerReferences": owners}));
+    let (one, other) = (json!({"uid": "one", "controller": true}), json!({"uid": "other"}));
+    let relinked = |mut earlier: Vec<Object>, now: Value| {
+        earlier.push(survivor(json!([one.clone(), other.clone()])));
+        let mut states = states(earlier, vec![survivor(now)]);
+        states.wanted.get_mut(&b"clusterroles/s"[..]).unwrap().survives = true;
+        step(&states, b"clusterroles/s")
+    };
+    let owner = || vec![plain("clusterroles/one")];
+    assert_eq!(
+        relinked(owner(), json!([other.clone()])).1,
+        [survivor(json!([one.clone(), other.clone()])).tree]
+    );
+    assert_eq!(relinked(Vec::new(), json!([other.clone()])).0, "none");
+    assert_eq!(relinked(owner(), json!([{"uid": "new", "controller": true}])).0, "fixed");
+}
+
+#[test]
+fn an_object_returns_without_the_owners_that_are_known_to_be_missing() {
+    let earlier = vec![owned("clusterroles/s", &["live", "gone", "elsewhere"])];
+    let mut states = states(earlier, vec![plain("clusterroles/live")]);
+    states.located = ["live", "gone"].map(str::to_owned).into();
+    assert_eq!(step(&states, b"clusterroles/s").1, [owned("clusterroles/s", &["live", "elsewhere"]).tree]);
+}
+
+#[test]
+fn nothing_returns_into_what_is_missing_or_being_deleted() {
+    let ending = |id| object(id, json!({"metadata.deletionTimestamp": "2026-01-01T00:00:00Z"}));
+    for (earlier, live) in
+        [(vec![], vec![]), (vec![], vec![ending("namespaces/a")]), (vec![ending("namespaces/a")], vec![])]
+    {
+        let earlier = [earlier, vec![plain("secrets/a/s")]].concat();
+        assert_eq!(step(&states(earlier, live), b"secrets/a/s").0, "namespace_gone");
+    }
 }
 
 #[test]
@@ -144,12 +181,6 @@ fn what_cannot_return_is_found() {
     let volume = |uid, policy| {
         let spec = json!({"claimRef": {"uid": uid}, "persistentVolumeReclaimPolicy": policy});
         object("persistentvolumes/v", json!({"spec": spec, "status.phase": "Released"}))
-    };
-    let crd = |version| {
-        object(
-            "apiextensions.k8s.io/customresourcedefinitions/tabs.x.io",
-            json!({"spec.versions": [{"name": version}]}),
-        )
     };
     let selecting = object("services/specs/a/web", json!({"spec.selector": {"app": "web"}}));
     let map = |more| object("configmaps/a/m", more);
@@ -170,6 +201,9 @@ fn what_cannot_return_is_found() {
         (vec![claim()], vec![volume("data", "Delete")], "volume_gone"),
         (vec![claim()], vec![volume("other", "Retain")], "volume_taken"),
         (vec![claim()], vec![], "volume_gone"),
+        (vec![volume("data", "Delete")], vec![], "owner_gone"),
+        (vec![volume("data", "Retain")], vec![], "Pending"),
+        (vec![plain("x.io/tabs/a/t"), crd("v1")], vec![], "Pending"),
         (vec![plain("x.io/tabs/a/t")], vec![crd("v1")], "Pending"),
         (vec![plain("x.io/tabs/a/t")], vec![crd("v2")], "version_gone"),
         (vec![plain("x.io/tabs/a/t")], vec![], "definition_gone"),

@@ -1,0 +1,163 @@
+//! The objects that will exist after the undo. An object returns only if all that it needs is among them, since Kubernetes
+//! would otherwise delete it again, or fail to serve it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use backup::undo::Action;
+use batch::Write;
+use bytes::Bytes;
+use kube_json::Value;
+use kube_model::{
+    catalog::split_api_version,
+    object::{list, set, text},
+};
+use proto::mvccpb::KeyValue;
+
+use super::{
+    Obstacle, Outcome, Step,
+    rules::{Verdict, put},
+};
+use crate::{gather::States, objects::Object};
+
+pub(super) struct FinalState<'a> {
+    states: &'a States,
+    objects: BTreeMap<&'a Bytes, &'a Object>,
+    uids: BTreeSet<&'a str>,
+    /// The names of the encrypted objects, whose UIDs are not known.
+    encrypted: BTreeSet<&'a str>,
+    /// The outcomes that the dependents of an object share, by its UID.
+    left_out: BTreeMap<&'a str, Outcome>,
+}
+
+impl<'a> FinalState<'a> {
+    /// Blocks the steps whose needs are not met, and then those that needed them.
+    pub(super) fn settle(steps: &mut [(&'a Object, Step)], states: &'a States) -> FinalState<'a> {
+        loop {
+            let state = FinalState::new(steps, states);
+            let mut has_changed = false;
+            for (object, step) in steps.iter_mut() {
+                if (step.action, &step.outcome) == (Action::BringBack, &Outcome::PENDING)
+                    && let Err(outcome) = state.check(object)
+                {
+                    (step.outcome, has_changed) = (outcome, true);
+                }
+            }
+            if !has_changed {
+                return state;
+            }
+        }
+    }
+
+    fn new(steps: &[(&'a Object, Step)], states: &'a States) -> FinalState<'a> {
+        let written =
+            steps.iter().filter(|(_, step)| step.outcome == Outcome::PENDING).map(|(object, _)| *object);
+        let all = states.live.values().filter(|object| !object.is_deleting()).chain(written);
+        let left_out = steps
+            .iter()
+            .filter(|(_, step)| matches!(step.outcome, Outcome::Recreated | Outcome::WasDeleting));
+        FinalState {
+            states,
+            objects: all.clone().map(|object| (&object.pair.key, object)).collect(),
+            uids: all.clone().map(Object::uid).collect(),
+            encrypted: all.filter(|object| !object.is_readable()).map(Object::name).collect(),
+            left_out: left_out.map(|(object, step)| (Object::uid(*object), step.outcome.clone())).collect(),
+        }
+    }
+
+    fn has(&self, reference: &Value) -> bool {
+        self.uids.contains(text(reference, "uid")) || self.encrypted.contains(text(reference, "name"))
+    }
+
+    /// What the user may not read is reported as not checked, and refuses nothing.
+    fn lacks(&self, key: &Bytes) -> bool {
+        !self.objects.contains_key(key) && !self.states.hidden.contains(key)
+    }
+
+    fn check(&self, object: &Object) -> Result<(), Outcome> {
+        if object.namespace_key().is_some_and(|key| self.lacks(&key)) {
+            return Err(Obstacle::NamespaceGone(object.namespace().to_owned()).into());
+        }
+        self.check_definition(object)?;
+        self.check_volume(object)?;
+        let orphaned =
+            object.owners().first().filter(|_| !object.owners().iter().any(|owner| self.has(owner)));
+        let Some(owner) = orphaned.or(object.last_claim().filter(|claim| !self.has(claim))) else {
+            return Ok(());
+        };
+        let gone = || Obstacle::OwnerGone(format!("{} {}", text(owner, "kind"), text(owner, "name"))).into();
+        Err(self.left_out.get(text(owner, "uid")).cloned().unwrap_or_else(gone))
+    }
+
+    fn check_definition(&self, object: &Object) -> Result<(), Obstacle> {
+        let Some(key) = object.definition() else { return Ok(()) };
+        if self.lacks(&key) {
+            let name = String::from_utf8_lossy(&key).rsplit('/').next().unwrap_or_default().to_owned();
+            return Err(Obstacle::DefinitionGone(name));
+        }
+        // One object in a version that the CRD lacks makes every list of the resource fail.
+        let (_, version) = split_api_version(object.text("apiVersion"));
+        let lacks_version = |definition: &&Object| {
+            definition.is_readable()
+                && list(&definition.tree, "spec.versions").iter().all(|own| text(own, "name") != version)
+        };
+        if object.is_readable() && self.objects.get(&key).is_some_and(lacks_version) {
+            return Err(Obstacle::VersionGone(version.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// A released volume still names the UID of its claim, so the controller binds the two again.
+    fn check_volume(&self, claim: &Object) -> Result<(), Obstacle> {
+        let Some(key) = claim.volume() else { return Ok(()) };
+        let name = claim.text("spec.volumeName").to_owned();
+        let is_doomed =
+            |volume: &Object| volume.text("status.phase") == "Released" && volume.last_claim().is_some();
+        let Some(volume) = self.objects.get(&key).filter(|volume| !is_doomed(volume)) else {
+            return Err(Obstacle::VolumeGone(name));
+        };
+        let holder =
+            format!("{}/{}", volume.text("spec.claimRef.namespace"), volume.text("spec.claimRef.name"));
+        let is_free = match volume.text("spec.claimRef.uid") {
+            _ if !volume.is_readable() => return Err(Obstacle::Unreadable),
+            "" => holder == "/" || holder == format!("{}/{}", claim.namespace(), claim.name()),
+            uid => uid == claim.uid(),
+        };
+        if is_free { Ok(()) } else { Err(Obstacle::VolumeTaken { volume: name, holder }) }
+    }
+
+    /// Removes the references to missing owners from the write of an object that has others. They would make the garbage
+    /// collector examine it, which still takes the owners that have returned for deleted.
+    pub(super) fn unlink(&self, object: &Object, write: &mut Write) -> Result<(), Obstacle> {
+        let is_known =
+            |owner: &Value| self.states.hidden.is_empty() && self.states.located.contains(text(owner, "uid"));
+        let kept: Vec<Value> =
+            object.owners().iter().filter(|owner| self.has(owner) || !is_known(owner)).cloned().collect();
+        if kept.len() < object.owners().len() {
+            let value = write.value.clone().unwrap_or_default();
+            let written = Object::new(&object.root, KeyValue { value, ..object.pair.clone() });
+            let mut tree = written.tree.clone();
+            set(&mut tree, "metadata.ownerReferences", kept);
+            *write = put(&written, &tree, write.shown)?;
+        }
+        Ok(())
+    }
+
+    /// Gives an object that has survived a deletion the references to its owners back. `None` if it needs nothing.
+    pub(super) fn relink(&self, earlier: &Object, live: &Object) -> Option<Verdict> {
+        let lacks = |owner: &Value| live.owners().iter().all(|own| own["uid"] != owner["uid"]);
+        let is_lost = |owner: &&Value| lacks(owner) && self.uids.contains(text(owner, "uid"));
+        let mut owners: Vec<Value> = earlier.owners().iter().filter(is_lost).cloned().collect();
+        if owners.is_empty() || earlier.uid() != live.uid() || live.is_deleting() {
+            return None;
+        }
+        // An object has at most one controller.
+        if live.is_controlled() && owners.iter().any(|owner| owner["controller"] == true) {
+            return Some(Err(Obstacle::Fixed.into()));
+        }
+        owners.extend_from_slice(live.owners());
+        owners.sort_by_key(|owner| earlier.owners().iter().position(|own| own["uid"] == owner["uid"]));
+        let mut tree = live.tree.clone();
+        set(&mut tree, "metadata.ownerReferences", owners);
+        Some(put(live, &tree, live.pair.mod_revision).map(|put| vec![put]).map_err(Outcome::from))
+    }
+}

@@ -1,0 +1,326 @@
+//! Searches the history for deletions, lists them, and takes those that the user has chosen, or else the newest.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use backup::{
+    Time,
+    history::{Since, When},
+    past::Source,
+    undo::{
+        History, Live, Undo,
+        deletions::{Chosen, Deletion, Deletions, Ledger, Period, Scope},
+        range_of,
+    },
+};
+use bytes::Bytes;
+use client::Reason;
+use keyspace::Own;
+use proto::{etcdserverpb as pb, mvccpb::KeyValue};
+use types::KeyRange;
+
+use super::{
+    listing,
+    moment::{Past, as_prefix},
+    objects::Kubernetes,
+    request::{Request, deletion_flags},
+};
+use crate::{
+    commands::backup::{
+        own,
+        past::{self, Reading},
+    },
+    fail::{Done, Failed},
+    flag,
+    output::{self, shown},
+    table::{self, Row, Screen},
+};
+
+/// The older part of a backup is read only if this many milliseconds have no deletion.
+const RECENT: u64 = 3_600_000;
+/// The number of the newest deletions in the list, of the largest ones, and of the newest overwrites.
+const NEWEST_MAX: usize = 8;
+const LARGEST_MAX: usize = 5;
+const OVERWRITES_MAX: usize = 3;
+/// Below a prefix, an overwrite is listed from this number of keys.
+const LARGE_KEYS: u64 = 10;
+
+/// The deletions to undo.
+#[derive(Default)]
+pub(super) struct Choice {
+    pub(super) chosen: Chosen,
+    /// The flags that choose them.
+    pub(super) flags: String,
+    /// What was deleted and when, if it is a namespace or one object in it.
+    pub(super) title: Option<String>,
+    pub(super) time: Option<Time>,
+    /// The missing dependents outside the selection.
+    pub(super) rest: Vec<Bytes>,
+    /// Whether the deletions have taken any key outside the selection.
+    pub(super) is_wider: bool,
+    pub(super) not_checked: Vec<String>,
+}
+
+pub(super) struct Search<'a> {
+    pub(super) request: &'a Request<'a>,
+    pub(super) undo: &'a Undo<'a>,
+    pub(super) kubernetes: &'a Kubernetes<'a>,
+}
+
+impl Search<'_> {
+    pub(super) async fn choose(&self, past: &mut Past<'_>, named: &BTreeSet<i64>) -> Done<Choice> {
+        let (context, mut choice) = (self.request.context, Choice::default());
+        let live = Live { client: self.undo.client, prefix: &self.request.prefixes[0] };
+        if context.flags.changed(flag::FROM)
+            && !self.undo.other_cluster
+            && let Some(source) = past::source(context)?
+        {
+            let reading = Reading::new();
+            source.check_owner(live, &|progress| reading.hear(progress)).await?;
+        }
+        if self.undo.other_cluster || context.flags.changed(flag::LINEAGE) {
+            choice
+                .not_checked
+                .push("whether the keys were deleted again after the end of this backup".to_owned());
+        }
+        let ranges = self.ranges(&mut choice).await?;
+        let mut since = match named.first() {
+            Some(first) => Since::Revision(*first),
+            None if past.timeline().await?.has_times() => {
+                Since::Time(Time(backup::clock().0.saturating_sub(RECENT)))
+            }
+            None => Since::Ever,
+        };
+        let mut found = self.search(past, &ranges, since).await?;
+        if matches!(since, Since::Time(_)) && self.newest(&found).is_none() {
+            since = Since::Ever;
+            found = self.search(past, &ranges, since).await?;
+        }
+        let mut revisions = named.clone();
+        if named.is_empty() {
+            // A backup in a bucket may be some seconds behind a compaction.
+            if self.newest(&found).is_none_or(|newest| found.unknown_until > newest.period.last)
+                && found.is_behind
+                && let Some(source @ Source::Backup { .. }) =
+                    past::source(&own::optional(context).await.unwrap_or_else(|| context.clone()))?
+            {
+                source.end(live, found.unknown_until, &|_| {}).await?;
+                found = self.search(past, &ranges, since).await?;
+            }
+            output::eprint_text(&self.list(&found, since));
+            revisions.insert(self.offer(&found)?);
+        }
+        for revision in &revisions {
+            let deletion = found.at(*revision).ok_or_else(|| {
+                Failed::misused(format!("no known deletion of these keys begins at revision {revision}"))
+                    .next("the same command without --deletion lists them; --from names a backup that has older ones")
+            })?;
+            if !deletion.is_exact || found.unknown_until > deletion.period.last {
+                let what = format!(
+                    "what else happened to these keys: the history after revision {} has gaps",
+                    revision - 1
+                );
+                choice.not_checked.push(what);
+            }
+            choice.rest.extend(deletion.rest.iter().cloned());
+            choice.is_wider |= deletion.is_wider;
+            if revisions.len() == 1 {
+                choice.title = self.title(deletion);
+                choice.time = if let When::At(time) = deletion.period.when { Some(time) } else { None };
+            }
+        }
+        Ok(Choice { chosen: found.choose(&revisions), flags: deletion_flags(revisions), ..choice })
+    }
+
+    /// A cascade may begin and end anywhere below the API server's prefix.
+    async fn ranges(&self, choice: &mut Choice) -> Done<Vec<KeyRange>> {
+        let mut ranges = Vec::new();
+        for range in self.undo.ranges() {
+            let Some(root) = self.kubernetes.root_of(&range.key) else {
+                ranges.push(range);
+                continue;
+            };
+            let all = range_of(root.as_bytes());
+            let (key, range_end) = (all.key.clone(), all.end.clone());
+            match self
+                .undo
+                .client
+                .range(pb::RangeRequest { key, range_end, count_only: true, ..Default::default() })
+                .await
+            {
+                Err(error) if error.reason() == Some(Reason::PermissionDenied) => {
+                    choice
+                        .not_checked
+                        .push(format!("what else the deletion took: this user may not read all of {root}"));
+                    ranges.push(range);
+                }
+                read => ranges.push(read.map(|_| all)?),
+            }
+        }
+        ranges.dedup_by(|inner, outer| outer.contains(&inner.key));
+        Ok(ranges)
+    }
+
+    async fn search(&self, past: &mut Past<'_>, ranges: &[KeyRange], since: Since) -> Done<Deletions> {
+        let (namespace, is_namespace) = (self.kubernetes.namespace(), self.request.is_namespace);
+        let names = |key: &[u8]| if is_namespace { self.kubernetes.names(key) } else { self.undo.names(key) };
+        // The comparison says that Mainstay's own keys stay as they are.
+        let accompanies = |key: &[u8]| match &namespace {
+            Some(namespace) => namespace.key == key,
+            None => Own::of(key).is_some() && self.undo.ranges().iter().any(|range| range.contains(key)),
+        };
+        let overwritten_min = match (is_namespace, self.undo.is_one_key) {
+            (true, _) => u64::MAX,
+            (false, true) => 1,
+            (false, false) => LARGE_KEYS,
+        };
+        let scope =
+            Scope { names: &names, has_dependents: is_namespace, accompanies: &accompanies, overwritten_min };
+        let links = |pair: &KeyValue| self.kubernetes.links(pair);
+        let mut ledgers = Vec::new();
+        for range in ranges {
+            let mut ledger = Ledger::new(scope, &links);
+            let mut hear = |event| {
+                ledger.hear(event);
+                Ok(())
+            };
+            past.read(range, since, &mut hear).await?;
+            ledgers.push(ledger);
+        }
+        Ok(Deletions::new(ledgers, &scope))
+    }
+
+    /// The deletion that is undone by default. For a namespace, that of the namespace itself, unless one object is named.
+    fn newest<'d>(&self, found: &'d Deletions) -> Option<&'d Deletion> {
+        let Some(namespace) = self.kubernetes.namespace().filter(|own| own.object.is_none()) else {
+            return found.all.last();
+        };
+        let of_namespace = found.all.iter().rfind(|deletion| deletion.has(&namespace.key));
+        of_namespace.or(found.all.last().filter(|_| !self.kubernetes.names(&namespace.key)))
+    }
+
+    fn title(&self, deletion: &Deletion) -> Option<String> {
+        let namespace = self.kubernetes.namespace()?;
+        let what = if deletion.has(&namespace.key) { namespace.title } else { namespace.object? };
+        let when = match deletion.period.when {
+            When::At(time) => format!(" at {time}"),
+            When::Before(time) => format!(", which was before {time}"),
+            When::Unknown => String::new(),
+        };
+        Some(format!("revision {}, just before {what} was deleted{when}", deletion.period.first - 1))
+    }
+
+    /// The revision of the newest deletion, with the commands for the other rows.
+    fn offer(&self, found: &Deletions) -> Done<i64> {
+        let request = self.request;
+        let change_back = found.overwrites.last().map(|overwrite| {
+            let only = if self.undo.is_one_key { "" } else { " --only changed" };
+            request.again(&format!("--before {}{only}", overwrite.period.first))
+        });
+        let Some(newest) = self.newest(found) else { return Err(self.no_deletion(found, change_back)) };
+        let first = newest.period.first;
+        if found.unknown_until > newest.period.last || request.is_namespace && !newest.is_exact {
+            let until = found.unknown_until;
+            return Err(Failed::new(format!(
+                "not done: revisions up to {until} are compacted and not in the backup, so the last deletion may be missing"
+            ))
+            .next(format!("again when the backup is current; or {}", request.again(&deletion_flags([first])))));
+        }
+        let mut others: Vec<&Deletion> = found.all.iter().filter(|one| one.period.first != first).collect();
+        others.retain(|deletion| missing(deletion) > 0);
+        // Going on to it by itself would make a repeated command bring back more each time.
+        if let Some(largest) = others.into_iter().max_by_key(|deletion| missing(deletion)) {
+            let command = request.again(&deletion_flags([largest.period.first]));
+            output::eprint_text(&format!(
+                "For other deletions, give --deletion once for each row: {command}\n"
+            ));
+        }
+        if let Some(command) = change_back {
+            output::eprint_text(&format!("To take back the last change: {command}\n"));
+        }
+        if !request.is_namespace {
+            let keys = listing::keys(newest.keys().count() as u64);
+            output::eprint_text(&format!("The newest deletion took {keys} at revision {first}.\n"));
+        }
+        Ok(first)
+    }
+
+    fn no_deletion(&self, found: &Deletions, change_back: Option<String>) -> Failed {
+        let (compacted, from) = match found.unknown_until {
+            0 => (String::new(), ""),
+            last => {
+                (format!("; revisions up to {last} are compacted"), "--from with a backup that has them; or ")
+            }
+        };
+        if let Some(namespace) = self.kubernetes.namespace() {
+            let what = namespace.object.unwrap_or(namespace.title);
+            let row = if found.all.is_empty() { "" } else { "--deletion with a revision of the list; or " };
+            return Failed::new(format!("the history does not show when {what} was deleted{compacted}"))
+                .next(format!(
+                    "{row}{from}--revision N, or --at TIME with a backup, for the state to go back to"
+                ));
+        }
+        let (place, wider) = if self.undo.is_one_key {
+            ("of this key", format!("{}; or ", as_prefix(self.request.context)))
+        } else {
+            ("below this prefix", String::new())
+        };
+        let failed = Failed::misused(format!(
+            "no deletion is known {place} (keys with a lease do not count){compacted}"
+        ));
+        match change_back {
+            Some(command) => failed.next(format!("to take back the last change: {command}")),
+            None => failed.next(format!(
+                "{wider}{from}--before REVISION or --at TIME, to undo changes. `mainstay history --prefix PREFIX` shows them"
+            )),
+        }
+    }
+
+    /// The newest and the largest deletions, and the newest overwrites.
+    fn list(&self, found: &Deletions, since: Since) -> String {
+        let mut listed: Vec<&Deletion> = found.all.iter().rev().collect();
+        if let Some(older) = listed.get_mut(NEWEST_MAX..) {
+            older.sort_by_cached_key(|deletion| Reverse((missing(deletion), deletion.keys().count())));
+        }
+        let cut = listed.len().saturating_sub(NEWEST_MAX + LARGEST_MAX);
+        listed.truncate(NEWEST_MAX + LARGEST_MAX);
+        let mut rows: Vec<(Period, String, &Bytes)> = Vec::new();
+        for deletion in listed {
+            let (count, example) = (deletion.keys().count(), &deletion.root);
+            let again = match count - missing(deletion) {
+                0 => String::new(),
+                back => format!(", {back} written again"),
+            };
+            rows.push((deletion.period, format!("{} deleted{again}", listing::keys(count as u64)), example));
+        }
+        let overwrites = found.overwrites.iter().rev().take(OVERWRITES_MAX);
+        rows.extend(
+            overwrites.map(|one| (one.period, format!("{} changed", listing::keys(one.keys)), &one.example)),
+        );
+        rows.sort_by_key(|(period, ..)| Reverse(period.first));
+        let row = |(period, what, example): (Period, String, &Bytes)| {
+            let time = match period.when {
+                When::At(time) => time.to_string(),
+                When::Before(time) => format!("before {time}"),
+                When::Unknown => "-".to_owned(),
+            };
+            Row::new([], vec![period.first.to_string(), time, what, shown(example)])
+        };
+        let rows: Vec<Row> = rows.into_iter().map(row).collect();
+        if rows.is_empty() {
+            return String::new();
+        }
+        let mut text = table::write(&["REVISION", "TIME", "WHAT", "FIRST KEY"], &rows, Screen::NONE);
+        if cut > 0 {
+            let more = output::count(cut as i64, "older and smaller deletion");
+            text.push_str(&format!("The list is cut: it lacks {more}. --deletion also takes the revisions that `history` prints.\n"));
+        }
+        if matches!(since, Since::Time(_)) {
+            text.push_str("Deletions from more than an hour ago may be missing.\n");
+        }
+        text + "\n"
+    }
+}
+
+fn missing(deletion: &Deletion) -> usize {
+    deletion.keys().filter(|taken| !taken.is_back).count()
+}

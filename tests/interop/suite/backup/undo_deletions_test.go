@@ -1,0 +1,173 @@
+package backup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mainstay.dev/tests/interop/suite/harness"
+)
+
+// These tests are about the deletions that an undo lists, and those that the user chooses.
+
+// follows runs the undo that an output suggests after a text.
+func (u *undoing) follows(code int, said, text string) string {
+	u.t.Helper()
+	command := regexp.MustCompile(regexp.QuoteMeta(text) + `.*?mainstay (\S+ )?(undo .*)`).FindStringSubmatch(said)
+	if command == nil {
+		u.t.Fatalf("no command follows %q:\n%s", text, said)
+	}
+	return u.run(code, append(strings.Fields(command[2]), "--yes")...)
+}
+
+// deletes removes a range, and returns the flag for that deletion.
+func (u *undoing) deletes(from, end string) string {
+	u.delete(from, end)
+	return fmt.Sprint("--deletion=", newest(u.t, u.c))
+}
+
+func TestUndoReturnsEachKeyAsItWasDeleted(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	u.put("app/tmp", "x", 0)
+	u.put("app/password", "old", 0)
+	first := u.deletes("app/tmp", "")
+	u.put("app/password", "new", 0)
+	u.put("app/feature", "on", 0)
+	second := u.deletes("app/", "app0")
+	u.follows(0, u.run(2, "undo", "--prefix=app/"), "For other deletions")
+	u.has(map[string]string{"app/tmp": "x@0"})
+	u.delete("app/tmp", "")
+	u.says(0, "3 keys brought back", "undo", "--prefix=app/", first, second, "--yes")
+	u.has(map[string]string{"app/tmp": "x@0", "app/password": "new@0", "app/feature": "on@0"})
+	u.says(2, "no known deletion", "undo", "--prefix=app/", "--deletion=2", "--yes")
+	u.says(2, "together", "undo", "--prefix=app/", first, "--before=3")
+
+	u.put("app/feature", "WRONG", 0)
+	u.put("other", "good", 0)
+	u.put("other", "WRONG", 0)
+	u.follows(0, u.run(2, "undo", "other"), "take back the last change")
+	u.follows(0, u.run(0, "undo", "app/feature"), "take back the last change")
+	equal(t, u.value("other")+u.value("app/feature"), "goodon")
+}
+
+func TestUndoListsTheLargestDeletion(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	u.fill(300, 100, "")
+	expected := u.keys("app/", "app0")
+	u.delete("app/", "app0")
+	for n := range 20 {
+		u.put(fmt.Sprint("app/job", n), "", 0)
+		u.delete(fmt.Sprint("app/job", n), "")
+	}
+	said := u.saysAll(2, []string{"undo", "--prefix=app/"}, "300 keys deleted", "The list is cut: it lacks 8 ")
+	u.follows(0, said, "For other deletions")
+	u.has(expected)
+}
+
+func TestUndoOfDeletionsResumes(t *testing.T) {
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	t.Setenv("TMPDIR", u.temp)
+	u.fill(600, 100, strings.Repeat("a secret", 40))
+	expected := u.keys("app/", "app0")
+	undo := []string{"undo", "--prefix=app/", u.deletes("app/000300", "app0"), u.deletes("app/", "app0"), "--yes"}
+	address, held, cut := relay(t, u.flags[1], 120_000)
+	go func() { <-held; cut() }()
+	if _, stderr, _ := try(t, append(undo, "--endpoints", address, "--timeout=2s")...); !strings.Contains(stderr, "unfinished") {
+		t.Fatal(stderr)
+	}
+	for name, content := range files(t, u.temp) {
+		if strings.Contains(string(content), "app/0") {
+			t.Errorf("%s has the names of keys", name)
+		}
+	}
+	u.run(0, "undo", "--prefix=app/", "--resume")
+	u.has(expected)
+}
+
+// TestUndoReachesAcrossARestore has deletions in the old cluster, and in one that was restored from its backup.
+func TestUndoReachesAcrossARestore(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	old := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	old.fill(5, 5, "")
+	expected := old.keys("app/", "app0")
+	writer := start(t, old.flags[1], old.target)
+	reached(t, old.target, newest(t, old.c))
+	earlier := old.deletes("app/000002", "app0")
+	putAndWait(t, old.c, old.target, "outside")
+	writer.end(syscall.SIGTERM)
+	dir := filepath.Join(t.TempDir(), "data")
+	restore(t, "--from", old.target, "--data-dir", dir, "--name", "m0", "--initial-cluster", "m0=http://127.0.0.1:2380")
+	server := harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: dir, Metrics: true})
+	u := &undoing{t: t, ctx: old.ctx, c: server.Client(t), target: old.target, flags: []string{"--endpoints", server.Addr}}
+	u.delete("app/", "app0")
+	undo := []string{"undo", "--prefix=app/", "--from", u.target, "--yes"}
+	u.saysAll(0, undo, "2 keys brought back", "3 keys deleted")
+	// A stall of the writer leaves the deletion without a time.
+	if versions, _ := u.history("app/000002", "--from", u.target); versions[1].Time != "" {
+		u.says(0, "3 to bring back", append(undo, "--before", versions[1].Time, "--dry-run")...)
+	}
+	u.says(0, "3 keys brought back", append(undo, earlier)...)
+	u.has(expected)
+}
+
+// TestUndoNeverWritesADeletion has the revisions in which Kubernetes deletes a CRD, which is then installed again.
+func TestUndoNeverWritesADeletion(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	const definition, till = "/registry/apiextensions.k8s.io/customresourcedefinitions/tills.shop.example", "/registry/shop.example/tills/one"
+	crd := func(metadata string) string {
+		return `{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{` + metadata + `},"spec":{"versions":[{"name":"v1"}]}}`
+	}
+	remove := func() (removal string) {
+		u.put(definition, crd(`"uid":"old","deletionTimestamp":"2026-01-01T00:00:00Z"`), 0)
+		u.delete(till, "")
+		u.delete(definition, "")
+		return fmt.Sprint("--before=", newest(t, u.c))
+	}
+	u.put(definition, crd(`"uid":"old"`), 0)
+	u.put(till, `{"apiVersion":"shop.example/v1","kind":"Till","metadata":{"uid":"one","finalizers":["shop.example/drawer"]}}`, 0)
+	expected := fmt.Sprint(u.keys("/registry/", "/registry0"))
+	remove()
+	u.saysAll(0, []string{"undo", "--prefix=/registry/", "--yes"}, "2 keys brought back", "the finalizer shop.example/drawer for 1 object")
+	equal(t, fmt.Sprint(u.keys("/registry/", "/registry0")), expected)
+
+	// A key is written alone, and the command for the rest is printed.
+	removal := remove()
+	u.says(4, "it was already being deleted", "undo", definition, removal, "--yes")
+	u.saysAll(4, []string{"undo", till, "--yes"}, "its CRD tills.shop.example is gone", "undo --prefix /registry/ --deletion")
+	said := u.saysAll(4, []string{"undo", definition, "--yes"}, "leaves out 1 dependent: "+till)
+	equal(t, u.value(till), "")
+	u.follows(0, said, "For all that the deletion took")
+	equal(t, fmt.Sprint(u.keys("/registry/", "/registry0")), expected)
+
+	removal = remove()
+	u.put(definition, crd(`"uid":"new"`), 0)
+	u.run(0, "undo", "--prefix=/registry/", removal, "--only=deleted,changed", "--yes")
+	u.saysAll(4, []string{"undo", "--prefix=/registry/", "--yes"}, "another object has its name now", "1 key brought back")
+	equal(t, u.value(definition), crd(`"uid":"new"`))
+}
+
+// TestBatchesFitTheLimits has a member that accepts few operations in a transaction, and few bytes in a second.
+func TestBatchesFitTheLimits(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{Args: []string{"--max-txn-ops=32"}})
+	u.fill(200, 20, strings.Repeat("x", 500))
+	u.put("/registry/namespaces/a", object("Namespace", "a", ""), 0)
+	u.put("/registry/roles/a/owner", object("Role", "owner", ""), 0)
+	for n := range 50 {
+		u.put(fmt.Sprint("/registry/configmaps/a/", n), fmt.Sprintf(`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"uid":"%d","ownerReferences":[{"uid":"Roleowner"}]}}`, n), 0)
+	}
+	expected, file := u.keys("app/", "app0"), filepath.Join(t.TempDir(), "app.jsonl")
+	u.must(nil, os.WriteFile(file, []byte(mainstay(t, append([]string{"kv", "export", "app/"}, u.flags...)...)), 0o600))
+	u.delete("\x00", "\x00")
+	u.says(0, "52 objects brought back", "undo", "--namespace=a", "--yes")
+	u.run(0, "quota", "set", "app/", "--write-rate=50kB/s")
+	u.says(0, "200 keys written", "kv", "import", file)
+	u.has(expected)
+}
