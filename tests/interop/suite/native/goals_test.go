@@ -218,10 +218,10 @@ func TestImportNotDone(t *testing.T) {
 			c.ends(t, 0, "", "etcdctl "+line)
 		}
 		var lines strings.Builder
-		for n := range 64 {
+		for n := range 128 {
 			lines.WriteString(line(fmt.Sprint("k0", n), 1))
 		}
-		c.ends(t, 1, lines.String()+line("k1", 1), "kv import - --user ann:p", "64 keys written", "stopped with 1 key to write", "writes the rest")
+		c.ends(t, 1, lines.String()+line("k1", 1), "kv import - --user ann:p", "128 keys written", "stopped with 1 key to write", "writes the rest")
 	})
 }
 

@@ -6,9 +6,10 @@ mod unambiguous;
 use std::collections::BTreeSet;
 
 use backup::Spill;
-use client::{Client, Reason};
+use batch::{Outcome, Read, Write};
+use client::Client;
 use keyspace::{Class, Included, Own, Selection};
-use proto::etcdserverpb::{self as pb, compare, request_op::Request as Operation};
+use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use serde_json::{Value, json};
 
 use self::file::{Input, Wanted};
@@ -28,9 +29,6 @@ use crate::{
     table::Row,
 };
 
-/// Maximum number and total size of the puts in one transaction, because servers limit both.
-const BATCH: usize = 64;
-const BATCH_BYTES: usize = 512 << 10;
 /// Keys that an error names, at most.
 const NAMED_MAX: usize = 10;
 
@@ -96,10 +94,10 @@ pub(crate) async fn import(context: Context) -> Done {
     let has_values = wanted.iter().any(|pair| !pair.lacks_value);
     let selected = wanted.len();
     let client = context.connect().await?;
-    let (batches, claims) = differences(&client, &values, wanted, with_leased).await?;
+    let (differences, claims) = differences(&client, &values, wanted, with_leased).await?;
     left_out.add(Class::Claim, claims as i64);
     let total = selected - claims;
-    let differing = || batches.iter().flatten();
+    let differing = || differences.iter();
     if context.flags.get(flag::DRY_RUN) {
         list_planned(context.format, differing().map(|(pair, now)| (&pair.key[..], *now == 0)))?;
     }
@@ -121,14 +119,10 @@ pub(crate) async fn import(context: Context) -> Done {
     check_room(&context, &client, differing(), &mut plan).await?;
     let Some(mut goal) = plan.asks_if(overwrites).ask(&context, Some(&client)).await? else { return Ok(()) };
     let mut tally = Tally::default();
-    for batch in &batches {
-        if let Err(failed) = write(&client, &values, batch, cas, &mut tally).await {
-            let left = planned - tally.written - tally.refused - tally.too_large.len();
-            let what =
-                format!("stopped with {} to write: {}", output::count(left as i64, "key"), failed.what);
-            goal.stopped(failed.about(what), "the same command again writes the rest");
-            break;
-        }
+    if let Err(failed) = write(&client, &values, &differences, cas, &mut tally).await {
+        let left = planned - tally.written - tally.refused - tally.too_large.len();
+        let what = format!("stopped with {} to write: {}", output::count(left as i64, "key"), failed.what);
+        goal.stopped(failed.about(what), "the same command again writes the rest");
     }
     let row = Row::new(
         [
@@ -248,118 +242,51 @@ fn select(mut all: Vec<Wanted>, with_leased: bool) -> (Vec<Wanted>, LeftOut) {
     (all, left_out)
 }
 
-/// The pairs that differ from the cluster's, in batches, and the number of those that are left out because a process has
+/// The pairs that differ from the cluster's, and the number of those that are left out because a process has
 /// claimed their key meanwhile.
 async fn differences(
     client: &Client,
     values: &Spill,
     wanted: Vec<Wanted>,
     with_leased: bool,
-) -> Done<(Vec<Vec<Difference>>, usize)> {
+) -> Done<(Vec<Difference>, usize)> {
     let takes_claims = Class::Claim.is_included(|rules| rules.import, Selection { prefix: &[], with_leased });
-    let mut batches = Vec::new();
-    let mut claims = 0;
-    for batch in batches_of(wanted) {
-        let there = lookup(client, &batch).await?;
-        let mut differing = Vec::new();
-        for (pair, there) in batch.into_iter().zip(there) {
-            match there {
-                Some(there) if there.value == values.read(pair.value)? => {}
-                Some(there) if there.lease != 0 && !takes_claims => claims += 1,
-                there => differing.push((pair, there.map_or(0, |there| there.mod_revision))),
-            }
-        }
-        batches.push(differing);
-    }
-    Ok((batches, claims))
-}
-
-/// Splits the pairs into batches that fit into a transaction.
-fn batches_of(all: Vec<Wanted>) -> Vec<Vec<Wanted>> {
-    let mut batches = vec![Vec::<Wanted>::new()];
-    let mut bytes = 0;
-    for pair in all {
-        let size = pair.key.len() + pair.value.len;
-        let last = batches.last_mut().expect("there is always one");
-        if last.len() == BATCH || (bytes + size > BATCH_BYTES && !last.is_empty()) {
-            batches.push(vec![pair]);
-            bytes = size;
-        } else {
-            last.push(pair);
-            bytes += size;
-        }
-    }
-    batches
-}
-
-fn operation(request: Operation) -> pb::RequestOp {
-    pb::RequestOp { request: Some(request) }
-}
-
-/// The current pair of each key.
-async fn lookup(client: &Client, batch: &[Wanted]) -> Done<Vec<Option<proto::mvccpb::KeyValue>>> {
-    let get = |pair: &Wanted| pb::RangeRequest { key: pair.key.clone().into(), ..Default::default() };
-    let success = batch.iter().map(|pair| operation(Operation::RequestRange(get(pair)))).collect();
-    let reply = client.txn_repeatable(pb::TxnRequest { success, ..Default::default() }).await?;
-    let answers = reply.responses.into_iter().map(|one| match one.response {
-        Some(pb::response_op::Response::ResponseRange(range)) => range.kvs.into_iter().next(),
-        _ => None,
+    let (mut differing, mut claims) = (Vec::new(), 0);
+    let reads = wanted.into_iter().map(|pair| {
+        let read = Read { key: pair.key.clone().into(), value_bytes: Some(pair.value.len) };
+        Ok((pair, read))
     });
-    Ok(answers.collect())
+    let compare = |pair: Wanted, there: Option<KeyValue>| -> Done {
+        match there {
+            Some(there) if there.value == values.read(pair.value)? => {}
+            Some(there) if there.lease != 0 && !takes_claims => claims += 1,
+            there => differing.push((pair, there.map_or(0, |there| there.mod_revision))),
+        }
+        Ok(())
+    };
+    batch::read(client, reads, compare).await?;
+    Ok((differing, claims))
 }
 
-/// Writes a batch if none of its keys has changed since the lookup. Otherwise writes the unchanged keys
-/// individually. With `cas`, keys must also be unchanged since the export.
-async fn write(client: &Client, values: &Spill, batch: &[Difference], cas: bool, tally: &mut Tally) -> Done {
-    let (batch, stale): (Vec<_>, Vec<_>) = batch
+/// Writes the pairs whose keys have not changed since the lookup. With `cas`, they must also be unchanged since the export.
+async fn write(client: &Client, values: &Spill, all: &[Difference], cas: bool, tally: &mut Tally) -> Done {
+    let (fresh, stale): (Vec<_>, Vec<_>) = all
         .iter()
         .partition(|(pair, now)| !cas || *now == 0 || pair.revision.is_none_or(|exported| exported == *now));
     tally.refused += stale.len();
-    let is_too_large = |failed: &Failed| failed.reason == Some(Reason::TooLarge);
-    if batch.len() > 1 {
-        match put(client, values, &batch).await {
-            Ok(true) => {
-                tally.written += batch.len();
-                return Ok(());
-            }
-            Err(failed) if !is_too_large(&failed) => return Err(failed),
-            Ok(false) | Err(_) => {}
+    let groups = fresh.into_iter().map(|(pair, now)| {
+        let value = Some(values.read(pair.value)?.into());
+        Ok((pair, Write { key: pair.key.clone().into(), value, lease: 0, shown: *now }.into()))
+    });
+    let settle = |pair: &Wanted, outcome| -> Done {
+        match outcome {
+            Outcome::Written => tally.written += 1,
+            Outcome::Conflict | Outcome::LeaseLost => tally.refused += 1,
+            Outcome::TooLarge => tally.too_large.push(key_and_size(pair)),
         }
-    }
-    for one in batch {
-        match put(client, values, &[one]).await {
-            Ok(true) => tally.written += 1,
-            Ok(false) => tally.refused += 1,
-            Err(failed) if is_too_large(&failed) => {
-                tally.too_large.push(key_and_size(&one.0));
-            }
-            Err(failed) => return Err(failed),
-        }
-    }
-    Ok(())
-}
-
-async fn put(client: &Client, values: &Spill, batch: &[&Difference]) -> Done<bool> {
-    let compare = |(pair, now): &&Difference| pb::Compare {
-        result: compare::CompareResult::Equal.into(),
-        target: compare::CompareTarget::Mod.into(),
-        key: pair.key.clone().into(),
-        target_union: Some(compare::TargetUnion::ModRevision(*now)),
-        ..Default::default()
+        Ok(())
     };
-    let write = |(pair, _): &&Difference| {
-        Ok(operation(Operation::RequestPut(pb::PutRequest {
-            key: pair.key.clone().into(),
-            value: values.read(pair.value)?.into(),
-            ..Default::default()
-        })))
-    };
-    let request = pb::TxnRequest {
-        compare: batch.iter().map(compare).collect(),
-        success: batch.iter().map(write).collect::<Done<_>>()?,
-        failure: Vec::new(),
-    };
-    Ok(client.txn(request).await?.succeeded)
+    batch::write(client, groups, settle).await
 }
 
 #[cfg(test)]
@@ -380,17 +307,5 @@ mod tests {
         assert_eq!(selected("mainstay/quota/a", false), ("mainstay/quota/a".into(), 0));
         assert_eq!(selected("mainstay/quota/a z", false), ("z".into(), 1));
         assert_eq!(selected("mainstay/backup/lock/1", true), (String::new(), 1));
-    }
-
-    #[test]
-    fn batches_are_small() {
-        let pair = |key: u32, size: usize| Wanted {
-            key: key.to_be_bytes().to_vec(),
-            value: Spill::default().push(&vec![0; size]).unwrap(),
-            ..Wanted::default()
-        };
-        let sizes = |all: Vec<Wanted>| batches_of(all).iter().map(Vec::len).collect::<Vec<_>>();
-        assert_eq!(sizes((0..130).map(|n| pair(n, 1)).collect()), [64, 64, 2]);
-        assert_eq!(sizes(vec![pair(1, BATCH_BYTES + 1), pair(2, 3)]), [1, 1]);
     }
 }

@@ -12,7 +12,7 @@ use cmdline::words;
 use serde_json::{Map, Value};
 use usertext::encoding;
 
-use super::unambiguous::{Unambiguous, read_in_parts};
+use super::unambiguous::{OF_ETCDCTL, Unambiguous, read_in_parts};
 use crate::{
     fail::{Done, Failed},
     kv,
@@ -21,6 +21,22 @@ use crate::{
 
 /// Maximum length of a line. A value of 1.5 MiB in base64 fits.
 const LINE_BYTES: u64 = 16 << 20;
+
+/// The fields of a pair in the output of `kv export`, `get`, `watch` and `history`.
+const FIELDS: [&str; 12] = [
+    "key",
+    "key_base64",
+    "value",
+    "value_base64",
+    "create_revision",
+    "mod_revision",
+    "version",
+    "lease",
+    "event",
+    "time",
+    "before",
+    "or_earlier",
+];
 
 /// A pair to write.
 #[derive(Default)]
@@ -141,6 +157,17 @@ fn from_fields(fields: &Map<String, Value>, all: &mut Input) -> Result<(), Strin
     }
     let key = kv::take_bytes(fields, "key").ok_or("there is no \"key\"")??;
     let value = kv::take_bytes(fields, "value").ok_or("there is no \"value\"")??;
+    if fields.contains_key(OF_ETCDCTL) && [&key, &value].iter().all(|text| STANDARD.decode(text).is_ok()) {
+        return Err("this seems to be a pair of etcdctl, in base64; import the whole output of `etcdctl get -w json`, or \
+                    rename its fields to \"key_base64\" and \"value_base64\""
+            .into());
+    }
+    // Another tool's record may mean something else by "value", or say when the key expires.
+    if let Some(name) = fields.keys().find(|name| !FIELDS.contains(&name.as_str()) && *name != OF_ETCDCTL) {
+        return Err(format!(
+            "the field {name:?} is unknown, and would be lost; a value in base64 belongs in \"value_base64\""
+        ));
+    }
     add(all, key, &value, |name| fields.get(name))
 }
 
@@ -212,6 +239,11 @@ mod tests {
             ),
             ("{\"header\":{}}\n", ""),
             ("{\n\"key\":\"a\",\"value\":\"1\"}\n[\n{\"key\":\"b\",\"value\":\"2\"}]\n", "a=1 b=2"),
+            (
+                r#"{"create_revision":2,"key":"abcd","mod_revision":2,"value":"test","version":1}"#,
+                "abcd=test",
+            ),
+            (r#"{"key":"a/b","create_revision":2,"value":"1"}"#, "a/b=1"),
             ("", ""),
         ] {
             assert_eq!(pairs(input).as_deref(), Ok(expected), "{input}");
@@ -229,6 +261,12 @@ mod tests {
             ("{\"key\":\"\",\"value\":\"x\"}", "the key is empty"),
             ("{\"key\":1,\"value\":\"x\"}", "\"key\" must be a quoted string"),
             ("1", "an object with"),
+            (
+                r#"{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"MQ=="}"#,
+                "pair of etcdctl",
+            ),
+            (r#"[{"key":"a","flags":0,"value":"MQ=="}]"#, "the field \"flags\" is unknown"),
+            (r#"{"key":"a","value":"1","ttl":60}"#, "the field \"ttl\" is unknown"),
             (r#"{"key":"a","value":"1","key":"b"}"#, "line 1: the field \"key\" is repeated"),
             ("[\n{\"value\":\"1\",\n\"value\":\"2\"}]", "line 3: the field \"value\" is repeated"),
             (r#"{"key":"a","value":"1","value_base64":"Mg=="}"#, "it has both"),

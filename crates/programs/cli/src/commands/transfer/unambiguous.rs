@@ -1,9 +1,13 @@
-//! JSON in which no object repeats a field. `serde_json` would keep the last one without a word.
+//! JSON in which no object repeats a field. `serde_json` would keep the last one without a word. It would also forget the
+//! order of the fields, which alone tells a pair of etcdctl from one of ours.
 
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
+
+/// The field that is added to an object that begins like a pair of etcdctl. Ours have their fields in alphabetical order.
+pub(super) const OF_ETCDCTL: &str = "\0etcdctl";
 
 /// A document without repeated fields.
 pub(super) struct Unambiguous(pub(super) Value);
@@ -62,6 +66,9 @@ impl<'de> Visitor<'de> for Builder<'_> {
         while let Some((name, Unambiguous(value))) = fields.next_entry::<String, _>()? {
             if all.contains_key(&name) {
                 return Err(A::Error::custom(format!("the field {name:?} is repeated")));
+            }
+            if name == "create_revision" && all.len() == 1 && all.contains_key("key") {
+                all.insert(OF_ETCDCTL.to_owned(), Value::Null);
             }
             all.insert(name, value);
         }
