@@ -195,7 +195,7 @@ var restCommand = regexp.MustCompile(`(?m)^(?:Try:)? +mainstay (undo --prefix /r
 // undo selects the deleted object in one of the ways that a user would, and follows the advice for the rest.
 func (g *graph) undo() {
 	run := func(args ...string) {
-		command := g.command("mainstay", append(args, "--yes")...)
+		command := g.command("mainstay", append(args, "--yes", "--timeout="+timeout.String())...)
 		// The journals of undos with the same prefix would exclude each other.
 		command.Env = append(command.Env, "TMPDIR="+must(os.MkdirTemp(g.dir, "tmp")))
 		said, _ := command.CombinedOutput()
@@ -301,7 +301,7 @@ func TestUndoGraphs(t *testing.T) {
 			"--kube-api-burst=1000", "--controllers=garbage-collector-controller,namespace-controller,serviceaccount-controller")
 		c.collects(fmt.Sprint("probe-", first))
 		// The search of each undo reads the whole history.
-		c.must("mainstay", "compact", "--yes")
+		c.must("mainstay", "compact", "--yes", "--timeout="+timeout.String())
 		for _, g := range graphs {
 			c.mustCall("DELETE", g.victim.path+"/"+g.victim.name, `{"propagationPolicy": "`+g.policy+`"}`)
 		}
@@ -310,8 +310,11 @@ func TestUndoGraphs(t *testing.T) {
 			g.recreate()
 		}
 		var undos sync.WaitGroup
+		// Many undos wait for the garbage collector, so several run at once.
+		running := make(chan struct{}, 16)
 		for _, g := range graphs {
-			undos.Go(g.undo)
+			running <- struct{}{}
+			undos.Go(func() { g.undo(); <-running })
 		}
 		undos.Wait()
 		c.collects(fmt.Sprint("later-", first))
