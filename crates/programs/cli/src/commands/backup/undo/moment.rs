@@ -85,12 +85,18 @@ pub(super) async fn resumed(context: &Context, origin: Option<Origin>) -> Done<O
 /// already has the change.
 pub(super) async fn before(undo: &Undo<'_>, context: &Context, time: Time) -> Done<Until> {
     let mut timeline = Timeline::open(context, true).await?;
+    // The keys of a full backup from the same second are older than the change.
+    let is_later = |when| match when {
+        When::At(at) => at >= time,
+        When::Before(at) => at > time,
+        When::Unknown => false,
+    };
     let mut firsts = Vec::new();
     for range in undo.ranges() {
         let mut first = None;
         let mut note = |event| {
             if let Event::Version(version) = event
-                && matches!(version.when, When::At(at) | When::Before(at) if at >= time)
+                && is_later(version.when)
             {
                 first.get_or_insert((version.pair.mod_revision, version.when));
             }
