@@ -113,6 +113,8 @@ fn every_build_hides_secrets_and_writes_no_object_unchecked() {
     // These show that the API server has another key by now.
     for root in ["registry", "other"] {
         home.says(&format!("mainstay put /{root}/secrets/b/live k8s:enc:aescbc:v1:new:x"), 0, "");
+        let namespace = r#"{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"a"}}"#;
+        home.says(&format!("mainstay put /{root}/namespaces/a '{namespace}'"), 0, "");
     }
     let delete = |key: &str, value: &str| {
         home.says(
