@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use advice::local;
 use backup::{
     past::State,
     undo::{deletions::with_dependents, not_in_history, range_of},
@@ -133,12 +134,14 @@ impl Selection {
     pub fn check_readable(&self, wanted: &[Wanted]) -> Result<(), Error> {
         let key = self.namespace_key();
         if wanted.iter().any(|wanted| wanted.object.pair.key == key && !wanted.object.is_readable()) {
+            let server =
+                local!("apiserver --from BACKUP --write-kubeconfig FILE --encryption-provider-config FILE");
             return Err(Error::refused(
                 format!(
                     "the namespace {} cannot be read: the API server may encrypt all resources",
                     self.namespace
                 ),
-                "kubectl with `mainstay apiserver --from BACKUP --write-kubeconfig FILE --encryption-provider-config FILE`, to copy the objects",
+                format!("kubectl with `{server}`, to copy the objects"),
             ));
         }
         Ok(())

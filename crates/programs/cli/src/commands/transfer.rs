@@ -5,6 +5,7 @@ mod unambiguous;
 
 use std::collections::BTreeSet;
 
+use advice::{advice, mainstay};
 use backup::Spill;
 use batch::{Outcome, Read, Write};
 use client::Client;
@@ -62,14 +63,14 @@ pub(crate) async fn export(context: Context) -> Done {
     })
     .await?;
     drop(progress);
-    left_out.tell("left out", how_to_copy);
+    left_out.tell("left out", |own| how_to_copy(&context, own));
     output::eprint_text(&format!("{} at revision {revision}\n", output::count(count, "key")));
     Ok(())
 }
 
-fn how_to_copy(own: Own) -> Option<String> {
-    (own.rules().import == Included::WhenNamed)
-        .then(|| format!("`mainstay kv export {}` writes a file of its own for them", own.prefix()))
+fn how_to_copy(context: &Context, own: Own) -> Option<String> {
+    let how = advice!("`{}` writes a file of its own for them", mainstay!("kv export {}", own.prefix()));
+    (own.rules().import == Included::WhenNamed).then(|| context.suggest(how))
 }
 
 /// A pair that differs from the cluster's, with the mod_revision of the key there; 0 if there is none.
@@ -101,7 +102,7 @@ pub(crate) async fn import(context: Context) -> Done {
     if context.flags.get(flag::DRY_RUN) {
         list_planned(context.format, differing().map(|(pair, now)| (&pair.key[..], *now == 0)))?;
     }
-    left_out.tell("left out", how_to_copy);
+    left_out.tell("left out", |own| how_to_copy(&context, own));
     let planned = differing().count();
     let changed = differing().filter(|(_, now)| *now != 0).count();
     if changed > 0 && !has_values {

@@ -6,6 +6,7 @@ use std::{
     io::{BufRead, BufReader, IsTerminal, Read},
 };
 
+use advice::{advice, mainstay};
 use backup::{Spill, Spilled};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cmdline::words;
@@ -74,7 +75,8 @@ pub(super) fn read(path: &str) -> Done<Input> {
     let broken = |error: std::io::Error| Failed::new(format!("the input cannot be read: {error}"));
     let input = encoding::utf8_input(BufReader::new(input)).map_err(broken)?;
     let all = read_documents(input).map_err(|reason| {
-        Failed::new(reason).next("lines as `mainstay kv export` writes them; nothing was imported")
+        Failed::new(reason)
+            .next(advice!("lines as `{}` writes them; nothing was imported", mainstay!("kv export")))
     })?;
     without_repetitions(all)
 }

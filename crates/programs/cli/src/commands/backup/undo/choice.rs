@@ -2,6 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
+use advice::{advice, mainstay};
 use backup::{
     Time,
     history::{Since, When},
@@ -269,8 +270,9 @@ impl Search<'_> {
         ));
         match change_back {
             Some(command) => failed.next(format!("to take back the last change: {command}")),
-            None => failed.next(format!(
-                "{wider}{from}--before REVISION or --at TIME, to undo changes. `mainstay history --prefix PREFIX` shows them"
+            None => failed.next(advice!(
+                "{wider}{from}--before REVISION or --at TIME, to undo changes. `{}` shows them",
+                mainstay!("history --prefix PREFIX")
             )),
         }
     }

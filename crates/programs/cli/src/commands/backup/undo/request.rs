@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use advice::mainstay;
 use backup::{Time, Until, undo::Action};
 use cmdline::words;
 use keyspace::{Included, Own};
@@ -112,7 +113,7 @@ impl Request<'_> {
 
     fn command(&self, selection: &str, target: &str) -> String {
         let words = format!("{}{} {target}", selection.trim_start(), self.typed(&REPEATED));
-        self.context.suggest(&format!("mainstay undo {}", words.trim_start()))
+        self.context.suggest(mainstay!("undo {}", words.trim_start()))
     }
 
     /// The flags for a state, with `--only`: a suggested command must not do more than this one.
