@@ -25,11 +25,12 @@
 //!   which `status`, `doctor` and `fleet` read. `MemberAnswer::of_cluster` lets the other members confirm the
 //!   writer's answer. An error of the location travels with the answer as an `Obstacle`, and chooses the advice.
 //! - **one history**: `decide::chain` links each object to the revisions before it, and `decide::fork` finds objects
-//!   that disagree. `run::rival` refuses a second live writer. `decide::memory` compares the location with what the
+//!   that disagree. `belonging::rival` refuses a second live writer. `decide::memory` compares the location with what the
 //!   cluster remembers of it.
 
 mod age;
 mod archive;
+mod belonging;
 mod database;
 mod decide;
 mod error;

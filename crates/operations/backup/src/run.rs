@@ -8,9 +8,7 @@ mod lock;
 mod memory;
 mod monitor;
 mod obstacles;
-pub(crate) mod owner;
 mod resume;
-mod rival;
 mod store;
 mod take_full;
 mod unlocked;
@@ -29,9 +27,10 @@ use client::{Client, Mutex, Reason, Session};
 use tokio::sync::oneshot;
 
 pub use self::ask::MemberDatabase;
-use self::{lock::lock_name, monitor::Monitor, rival::Role};
+use self::{lock::lock_name, monitor::Monitor};
 use crate::{
     Inspection, Time,
+    belonging::rival::Role,
     decide::{catalogue::Full, names::Lineage, retention::Retention, schedule::Schedule},
     error::{Error, Result, file},
     location::Target,
@@ -39,7 +38,7 @@ use crate::{
 };
 
 /// Seconds until another writer takes over after one was killed.
-const LOCK_SECS: i64 = 10;
+pub(crate) const LOCK_SECS: i64 = 10;
 /// Minimum and maximum pause before a failed writer starts again. The pause doubles after each failure.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -340,7 +339,9 @@ async fn in_background<T: Send + 'static>(
 }
 
 /// Runs blocking file I/O on another thread, so that connections are not blocked.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) => Err(Error::Damaged(format!("a task of the backup has failed: {error}"))),

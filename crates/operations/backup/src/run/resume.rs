@@ -5,6 +5,10 @@ use std::time::Duration;
 use crate::{
     Cause, FORMAT, Fork, State, Target,
     archive::Archive,
+    belonging::{
+        owner::Claim,
+        rival::{self, Role},
+    },
     decide::{
         catalogue::{Full, History},
         chain::Chain,
@@ -22,8 +26,6 @@ use super::{
     blocking,
     feed::{Ended, Watched},
     memory,
-    owner::Claim,
-    rival::{self, Role},
 };
 
 /// A cluster that has written to a target within this many milliseconds is considered to be still using it.

@@ -10,9 +10,10 @@ use std::{
 use client::Session;
 use tokio::time::{sleep, timeout};
 
-use super::{Held, LOCK_SECS, Settings, blocking, lock, monitor::Monitor, resume, rival::Role, writer};
+use super::{Held, LOCK_SECS, Settings, blocking, lock, monitor::Monitor, resume, writer};
 use crate::{
     Event, Report, Target,
+    belonging::rival::Role,
     decide::{delta::Builder, names::DeltaName},
     error::{Error, Result},
     source::Source,

@@ -10,6 +10,7 @@ use tokio::{
 use crate::{
     Cause, Event, HashRecord, Report, Retention, Time,
     archive::Archive,
+    belonging::rival::Role,
     decide::{
         catalogue::Full,
         jobs::Job,
@@ -26,7 +27,6 @@ use crate::{
         monitor::{Loss, Monitor},
         obstacles::Task,
         resume,
-        rival::Role,
     },
     source::{Source, UsersSeen},
 };

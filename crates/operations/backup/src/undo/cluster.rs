@@ -12,11 +12,11 @@ use types::KeyRange;
 use super::range_of;
 use crate::{
     Archive, Full, History, Target, Time, Until,
+    belonging::owner,
     error::{Error, Result},
     history::{self, Event, Since},
     past::{Progress, Source, State, blocking, no_times},
     restore::RAISED_BY,
-    run::owner,
 };
 
 /// How long a backup is waited for. One in a bucket is up to ten seconds behind.

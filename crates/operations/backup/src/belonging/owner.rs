@@ -10,7 +10,7 @@ use bytes::Bytes;
 use os::IgnorePoison;
 use proto::etcdserverpb as pb;
 
-use super::{blocking, rival};
+use super::rival;
 use crate::{
     Cause, Full, age,
     archive::{Archive, document},
@@ -23,6 +23,7 @@ use crate::{
     error::{Error, Result},
     full::{create_document, write_document},
     location::{SeenKey, Target, packing::hexadecimal},
+    run::blocking,
     source::{Now, Source},
 };
 
@@ -34,7 +35,7 @@ const FREE: &str = "owner/free";
 const DELTAS_BACK: usize = 8;
 
 /// Whether a cluster may write to a target.
-pub(super) struct Claim {
+pub(crate) struct Claim {
     /// `None` if the target has no owner, and this cluster cannot claim the target because the cluster rejects writes.
     owner: Option<Owner>,
     /// The value of the key; `None` when this cluster does not have it.
@@ -51,7 +52,7 @@ impl Claim {
     ///
     /// # Errors
     /// If the target or the cluster does not answer, or the newest backups in the target belong to another cluster.
-    pub(super) async fn new(
+    pub(crate) async fn new(
         source: &Source,
         archive: &Archive,
         at: &Now,
@@ -97,14 +98,14 @@ impl Claim {
     }
 
     /// Stamps new objects as the owner's, and masks checksums with the secret, if this cluster has it.
-    pub(super) fn mask(&self, mut target: Target) -> Target {
+    pub(crate) fn mask(&self, mut target: Target) -> Target {
         target.origin = self.owner.as_ref().map(|owner| Origin::of_owner(&owner.key));
         self.secret.as_ref().map_or(target.clone(), |secret| target.masked(Mask::new(secret)))
     }
 
     /// Writes the owner's key if it is missing. Must only be called if the cluster continues the newest history in the
     /// target, or was created from the target's data.
-    pub(super) async fn renew(mut self, source: &Source, target: Target) -> Result<Target> {
+    pub(crate) async fn renew(mut self, source: &Source, target: Target) -> Result<Target> {
         if self.secret.is_none()
             && let Some(owner) = &self.owner
         {
@@ -120,7 +121,7 @@ impl Claim {
     ///
     /// # Errors
     /// If the target belongs to another cluster, or if the target or the cluster does not answer.
-    pub(super) async fn begin(self, source: &Source, archive: Archive, at: &Now) -> Result<Target> {
+    pub(crate) async fn begin(self, source: &Source, archive: Archive, at: &Now) -> Result<Target> {
         let Err(refused) = self.check(&archive.target) else { return Ok(archive.target) };
         if !is_descendant(source, family(&archive, self.owner.as_ref()), at).await? {
             return Err(refused);

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::{LOCK_SECS, blocking};
 use crate::{
     Archive, History, State, Target,
     archive::document,
     decide::{names::Name, rival},
     error::{Error, Result},
+    run::{LOCK_SECS, blocking},
     source::Source,
 };
 
@@ -34,7 +34,7 @@ pub(crate) enum Role {
 }
 
 /// Whether the cluster has seen another writer in the location with this identity.
-pub(super) async fn is_barred(source: &Source, owner_key: &str) -> Result<bool> {
+pub(crate) async fn is_barred(source: &Source, owner_key: &str) -> Result<bool> {
     let pair = source.pair(format!("{BARRED}{owner_key}").as_bytes()).await?;
     Ok(pair.is_some_and(|pair| !is_copy(&String::from_utf8_lossy(&pair.value), pair.create_revision)))
 }
@@ -55,7 +55,7 @@ async fn bar(source: &Source, owner_key: &str) -> Result<()> {
 }
 
 /// Fails if the cluster has seen another writer in the location.
-pub(super) async fn check_not_barred(source: &Source, archive: &Archive) -> Result<()> {
+pub(crate) async fn check_not_barred(source: &Source, archive: &Archive) -> Result<()> {
     match &archive.catalogue.owner_key {
         Some(key) if is_barred(source, key).await? => Err(cloned(&archive.target)),
         _ => Ok(()),
@@ -86,7 +86,7 @@ async fn is_own(source: &Source, state: &State) -> Result<Option<bool>> {
 ///
 /// # Errors
 /// `Foreign` if the state keeps changing.
-pub(super) async fn await_silence(
+pub(crate) async fn await_silence(
     source: &Source,
     archive: &Archive,
     history: &History,

@@ -1,0 +1,10 @@
+//! Decides whether a backup belongs to a cluster.
+//!
+//! Cluster ids cannot tell: equal flags give equal ids, and a restore gives a new one. The identity is the owner's key, a
+//! key with a random name that the first cluster puts and the location names. A restored cluster inherits it.
+//!
+//! - [`owner`] gives out the key, and admits the writers that have it.
+//! - [`rival`] decides between two clusters that both have it.
+
+pub(crate) mod owner;
+pub(crate) mod rival;
