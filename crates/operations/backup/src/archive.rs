@@ -27,10 +27,14 @@ use crate::{
         feed::PROOF,
         follow::RevisionSum,
         names::{DeltaName, Name},
+        users::UsersVersion,
     },
     error::{Error, ReadFailure, Result, file},
     location::{Draft, Target},
 };
+
+/// The number of deltas that may be newer than the state of their lineage.
+const UNNOTED_MAX: usize = 4;
 
 /// A target and the list of its contents.
 #[derive(Clone, Debug)]
@@ -128,6 +132,13 @@ impl Archive {
     pub(crate) fn last_link(&self, history: &History, newest: i64) -> Option<Link> {
         let name = history.deltas.iter().rev().find(|delta| delta.last == newest && delta.first <= newest)?;
         self.check_delta(*name, false).ok()?.links.last().copied()
+    }
+
+    /// The newest version of users that a lineage records. Its state may lack that of the last deltas.
+    pub(crate) fn last_users(&self, history: &History) -> UsersVersion {
+        let last = history.deltas.iter().rev().take(UNNOTED_MAX);
+        let changed = last.filter_map(|name| Some(self.check_delta(*name, false).ok()?.users?.1));
+        changed.fold(history.users(), UsersVersion::max)
     }
 
     /// The objects that are recorded as damaged in the target.

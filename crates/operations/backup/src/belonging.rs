@@ -5,6 +5,15 @@
 //!
 //! - [`owner`] gives out the key, and admits the writers that have it.
 //! - [`rival`] decides between two clusters that both have it.
+//! - [`reader`] answers commands that read a backup for a running cluster.
+//! - [`survivor`] answers a recovery, which has only the data of a stopped member.
 
 pub(crate) mod owner;
+mod reader;
 pub(crate) mod rival;
+mod survivor;
+
+pub use self::{
+    reader::{Belonging, belonging},
+    survivor::{Beyond, Survived},
+};

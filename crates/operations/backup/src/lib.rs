@@ -24,6 +24,7 @@
 //!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,
 //!   which `status`, `doctor` and `fleet` read. `MemberAnswer::of_cluster` lets the other members confirm the
 //!   writer's answer. An error of the location travels with the answer as an `Obstacle`, and chooses the advice.
+//! - **whose backup?**: `belonging` decides for writers, for commands and for a recovery.
 //! - **one history**: `decide::chain` links each object to the revisions before it, and `decide::fork` finds objects
 //!   that disagree. `belonging::rival` refuses a second live writer. `decide::memory` compares the location with what the
 //!   cluster remembers of it.
@@ -54,6 +55,7 @@ pub mod undo;
 
 pub use age::{Identity, Recipient};
 pub use archive::{Archive, Found};
+pub use belonging::{Belonging, Beyond, Survived, belonging};
 pub use decide::{
     catalogue::{
         Catalogue, Drill, FORMAT, Full, History, Horizon, LookAhead, Plan, Pruning, Seal, State, UsersDelta,

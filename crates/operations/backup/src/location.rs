@@ -170,6 +170,8 @@ pub struct Target {
     pub(crate) claim: Arc<OnceLock<String>>,
     /// The owner's key as this process has last seen it in the cluster.
     pub(crate) seen_key: Arc<std::sync::Mutex<Option<SeenKey>>>,
+    /// When this process has first seen the lineage of another cluster as the newest.
+    pub(crate) sighting: Arc<std::sync::Mutex<Option<crate::belonging::rival::Sighting>>>,
     /// The full backup that this process has just read back from the directory, as it was then.
     pub(crate) read_back: Arc<std::sync::Mutex<Option<FileVersion>>>,
     /// The origin with which new objects are stamped.
@@ -291,6 +293,7 @@ impl Target {
             scratch: Scratch::new().into(),
             claim: Arc::default(),
             seen_key: Arc::default(),
+            sighting: Arc::default(),
             read_back: Arc::default(),
             origin: None,
             side: None,

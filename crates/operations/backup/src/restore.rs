@@ -76,6 +76,8 @@ pub struct Restored {
     pub leased: u64,
     /// How the keys differ from those of the moment; `None` if the later changes were not looked at.
     pub amendment: Option<Amendment>,
+    /// Whether the backup knows of later changes of users, roles or permissions.
+    pub has_later_users: bool,
     /// The revision of the new cluster when it starts.
     pub begins: i64,
     /// The last time at which the restored revision was the newest, up to the requested time; `None` if no time was
@@ -137,6 +139,7 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
         contents: built.contents,
         leased: built.leased,
         amendment: built.amendment,
+        has_later_users: built.has_later_users,
         time: chosen.time,
         until: chosen.time.or(built.time),
         compared: built.compared,

@@ -36,4 +36,4 @@ mod tests;
 pub use cli::{check_words, database_problems, migrate_check, repair, run, run_bbolt};
 pub use data_dir::{Conversion, convert, plaintext_files, stored_status};
 pub use snapshots::{Code, Failure};
-pub use survivor::{Peer, Renewal, Survivor, are_alike};
+pub use survivor::{Backups, Peer, Renewal, Survivor, are_alike};

@@ -70,6 +70,22 @@ pub struct Survivor {
     /// Whether the directory is encrypted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub encrypted: bool,
+    /// What its data says about backups.
+    #[serde(default)]
+    pub backups: Backups,
+}
+
+/// What is needed to compare a survivor with a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backups {
+    /// The locations that writers have noted in the cluster.
+    pub locations: Vec<String>,
+    /// The names of the keys with which the cluster owns locations.
+    pub owners: Vec<String>,
+    /// The revision of its users and roles.
+    pub auth_revision: u64,
+    /// Whether authentication is enabled.
+    pub auth_enabled: bool,
 }
 
 /// A member of the cluster in the member list.

@@ -133,8 +133,9 @@ func TestClaims(t *testing.T) {
 		member, said, stderr := startRestored(t, earlier...)
 		member.has(expected)
 		equal(t, fmt.Sprint(said), "{ 2 [{jobs/ 2} {db/ 1}] [{mainstay/quota/prefix/a} {mainstay/removed/db4}]}")
-		if strings.Contains(stderr, "Warning") || !strings.Contains(stderr, "delete that key again: app/session\n") {
-			t.Errorf("the later changes are known, and one deletion was a mistake: %s", stderr)
+		if strings.Count(stderr, "Warning") != 1 || !strings.Contains(stderr, "has 2 keys with a lease, and nothing is known after") ||
+			!strings.Contains(stderr, "delete that key again: app/session\n") {
+			t.Errorf("the later changes are known up to the end of the backup, and one deletion was a mistake: %s", stderr)
 		}
 		mustSay(t, "jobs/ 2 ended db/ 1 changed hands carried forward: limits mainstay/quota/prefix/a deleted later",
 			slices.Concat([]string{"restore", "--data-dir", filepath.Join(t.TempDir(), "d")}, earlier)...)
@@ -147,7 +148,7 @@ func TestClaims(t *testing.T) {
 			if found := member.state(); found != exact && found != strings.Replace(exact, "WRITER ", "", 1) {
 				t.Errorf("%s gives %s", flag, found)
 			}
-			if len(said.LeftOut) > 0 || !strings.Contains(stderr, "Warning: restored 5 keys with a lease, exactly as at revision "+moment) {
+			if len(said.LeftOut) > 0 || !strings.Contains(stderr, "Warning: the new cluster has 5 keys with a lease, exactly as at revision "+moment) {
 				t.Errorf("%s says %v, %s", flag, said, stderr)
 			}
 		}
@@ -176,7 +177,7 @@ func TestClaims(t *testing.T) {
 
 		run.end(syscall.SIGKILL)
 		member, _, stderr = startRestored(t, from...)
-		if state := member.state(); strings.Contains(state, "WRITER") || !strings.Contains(stderr, "Warning: restored 2 keys with a lease, and nothing is known") {
+		if state := member.state(); strings.Contains(state, "WRITER") || !strings.Contains(stderr, "Warning: the new cluster has 2 keys with a lease, and nothing is known") {
 			t.Errorf("the newest state has %s: %s", state, stderr)
 		}
 	})

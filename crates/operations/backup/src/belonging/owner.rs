@@ -143,6 +143,14 @@ impl Claim {
     }
 }
 
+/// Whether the cluster was created from the data of the target's owner.
+pub(super) async fn is_heir(source: &Source, archive: &Archive, at: &Now) -> Result<bool> {
+    let target = archive.target.clone();
+    let Some(owner) = blocking(move || read(&target)).await? else { return Ok(false) };
+    Ok(source.value(&key(&owner)).await?.is_some()
+        || is_descendant(source, family(archive, Some(&owner)), at).await?)
+}
+
 /// Fails if a target without an owner belongs to another cluster, unless this cluster was created from its data.
 async fn check_unowned(source: &Source, archive: &Archive, at: &Now) -> Result<()> {
     let checked = {

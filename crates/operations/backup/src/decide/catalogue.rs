@@ -15,6 +15,7 @@ use self::thin::CoveredRanges;
 use super::{
     memory::KnownFull,
     names::{DeltaName, Form, FullName, Lineage, Name},
+    retention::Retention,
     stamp::Origin,
     time::Time,
     users::UsersVersion,
@@ -158,6 +159,12 @@ impl Catalogue {
         self.lineages.iter().rev().find(|history| !history.fulls.is_empty())
     }
 
+    /// The retention policy of the last writer that has stored one.
+    #[must_use]
+    pub fn retention(&self) -> Option<Retention> {
+        self.lineages.iter().rev().find_map(|history| history.state?.keep)
+    }
+
     /// The newest state that can be restored.
     pub(crate) fn newest(&self) -> Option<Choice> {
         let history = self.restorable()?;
@@ -175,6 +182,25 @@ impl History {
     #[must_use]
     pub fn newest(&self) -> Option<i64> {
         self.spans().last().map(|(_, last)| *last)
+    }
+
+    /// The last time at which a writer has stored something. Under a retention policy, the state stays as it was first
+    /// written.
+    pub(crate) fn last_time(&self) -> Option<Time> {
+        self.state.map(|state| state.time).max(self.deltas.last().map(|delta| delta.time))
+    }
+
+    /// The newest version of users that its state and its last full backup know of.
+    pub(crate) fn users(&self) -> UsersVersion {
+        let noted =
+            self.state.and_then(|state| state.users.max(state.users_delta.map(|delta| delta.version)));
+        noted.map(UsersVersion::from_number).max(self.fulls.last().map(Full::users)).unwrap_or_default()
+    }
+
+    /// Whether the lineage ends with a full backup that has new users. A cluster that went back, and has changed its users as
+    /// often since, has their version but not these users, and no key shows it.
+    pub(crate) fn ends_with_users(&self) -> bool {
+        matches!(&self.fulls[..], [.., before, last] if before.users() != last.users() && Some(last.revision()) == self.newest())
     }
 
     /// Ranges of revisions that can be restored.

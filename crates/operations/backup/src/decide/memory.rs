@@ -24,6 +24,9 @@ pub(crate) struct Memory {
     pub(crate) cluster: String,
     /// The identity of the location: `key` in its owner document.
     pub(crate) owner: Option<String>,
+    /// The URL of the location, by which a recovery finds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) location: Option<String>,
     /// In ascending order.
     pub(crate) fulls: Vec<KnownFull>,
 }
@@ -77,14 +80,15 @@ impl Memory {
         });
         let mut fulls = merged(seen.chain(catalogue.owed.iter().copied()).collect());
         fulls.drain(..fulls.len().saturating_sub(FULLS_MAX));
-        Memory { format: FORMAT, cluster, owner: catalogue.owner_key.clone(), fulls }
+        Memory { format: FORMAT, cluster, owner: catalogue.owner_key.clone(), location: None, fulls }
     }
 
     /// Whether this memory differs from an earlier one only in that more changes are stored.
     pub(crate) fn only_extends(&self, earlier: &Memory) -> bool {
         let extends =
             |(new, old): (&KnownFull, &KnownFull)| new.name() == old.name() && new.reach >= old.reach;
-        (&self.owner, self.fulls.len()) == (&earlier.owner, earlier.fulls.len())
+        (&self.owner, &self.location, self.fulls.len())
+            == (&earlier.owner, &earlier.location, earlier.fulls.len())
             && self.fulls.iter().zip(&earlier.fulls).all(extends)
     }
 }

@@ -1,12 +1,17 @@
 //! Decides which full backups are kept.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
-use super::time::{HOUR, Time, parse_span};
+use serde::{Deserialize, Serialize};
+
+use super::time::{DAY, HOUR, MINUTE, SECOND, Time, parse_span};
 
 /// How many full backups are kept. Changes since the oldest of the `last` backups are also kept, so that any point in
 /// time after it can be restored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     /// Number of recent full backups to keep. In addition, the first full backup of each of the most recent `last`
     /// hours is kept, with all changes after it. Hours without a full backup do not count.
@@ -30,6 +35,17 @@ pub(crate) fn judged_at(now: Time, known: Option<Time>, elapsed: u64) -> Time {
 impl Default for Retention {
     fn default() -> Retention {
         Retention { last: 5, daily: 7, weekly: 4, points: None }
+    }
+}
+
+/// As [`Retention::parse`] reads it.
+impl fmt::Display for Retention {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "last={},daily={},weekly={}", self.last, self.daily, self.weekly)?;
+        let Some(points) = self.points else { return Ok(()) };
+        let units = [(DAY, 'd'), (HOUR, 'h'), (MINUTE, 'm')];
+        let (unit, letter) = units.into_iter().find(|(unit, _)| points % unit == 0).unwrap_or((SECOND, 's'));
+        write!(f, ",points={}{letter}", points / unit)
     }
 }
 
@@ -103,6 +119,14 @@ impl Retention {
 mod tests {
     use super::*;
     use crate::decide::time::DAY;
+
+    #[test]
+    fn a_policy_is_printed_as_it_is_written() {
+        for points in ["", ",points=2d", ",points=36h", ",points=90s"] {
+            let text = format!("last=30,daily=7,weekly=0{points}");
+            assert_eq!(Retention::parse(&text).unwrap().to_string(), text);
+        }
+    }
 
     #[test]
     fn the_newest_of_each_period_stay() {

@@ -17,6 +17,7 @@ use super::{
     jobs::Queue,
     leases::Leases,
     names::Lineage,
+    retention::Retention,
     schedule::Schedule,
     time::Time,
     users::recorder::Recorder,
@@ -71,6 +72,8 @@ pub struct Writer {
     chain: Option<Chain>,
     /// See [`State::writer`].
     lease: Option<i64>,
+    /// See [`State::keep`].
+    keep: Option<Retention>,
     /// The state that was recorded last.
     noted: Option<State>,
     pub(crate) users: Recorder,
@@ -116,6 +119,7 @@ impl Writer {
             leases: Leases::default(),
             chain: Some(Chain::new(next, None, None)),
             lease: None,
+            keep: None,
             noted: state,
             users_due: now,
             state_due: now,
@@ -129,6 +133,11 @@ impl Writer {
     pub(crate) fn resuming(mut self, chain: Option<Chain>, grown: u64, lease: Option<i64>) -> Writer {
         self.fulls.grow(usize::try_from(grown).unwrap_or(usize::MAX));
         Writer { chain, lease, ..self }
+    }
+
+    /// Records the retention policy in its states.
+    pub(crate) fn keeping(self, retention: Retention) -> Writer {
+        Writer { keep: Some(retention), ..self }
     }
 
     /// Asks for the TTL of leases that earlier writers may not have recorded.
@@ -212,6 +221,16 @@ impl Writer {
         self.work.push_back(Work::Ask(Question { next: self.next, leases, with_users }));
     }
 
+    /// The question of a writer that is stopping. The answer to an earlier one must be dropped.
+    pub(crate) fn last_question(&mut self) -> Question {
+        Question { next: self.next, leases: self.leases.ask(), with_users: true }
+    }
+
+    /// Whether it can receive more changes, and lacks some up to this revision.
+    pub(crate) fn lacks(&self, revision: i64) -> bool {
+        self.next <= revision && self.has_room()
+    }
+
     /// Processes the answer of the cluster; `None` if there was none.
     ///
     /// # Errors
@@ -234,6 +253,9 @@ impl Writer {
                 self.lineage.cluster.0,
                 next - 1
             ));
+        }
+        if users.is_some() && users < self.users.version() {
+            return Err("the users of the cluster went back to an earlier state: it was restored".to_owned());
         }
         self.heard = time;
         match self.moments.back_mut() {

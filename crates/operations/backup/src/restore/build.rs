@@ -47,6 +47,8 @@ pub(super) struct Built {
     pub(super) compared: Option<HashRecord>,
     /// See [`Plan::users_time`](crate::Plan::users_time).
     pub(super) users_time: Time,
+    /// See [`super::Restored::has_later_users`].
+    pub(super) has_later_users: bool,
     /// The last known time at which the restored revision was the newest.
     pub(super) time: Option<Time>,
     /// The newest quota that the lineage records.
@@ -118,6 +120,7 @@ pub(super) fn build(
         settled,
         compared,
         users_time: users.in_plan(),
+        has_later_users: users::have_changed(archive, choice, users.version()),
         time: metadata.time,
     })
 }

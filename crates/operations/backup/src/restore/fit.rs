@@ -16,6 +16,9 @@ use crate::{
 const QUOTA_DEFAULT: i64 = 2 << 30;
 /// History is only kept while it leaves one part in this many of the quota for new writes.
 const ROOM_SHARE: u64 = 5;
+/// A cluster refuses writes before its database has reached the quota. With less room than one part in this many, it counts
+/// as full.
+const FULL_SHARE: u64 = 10;
 
 /// What happens to the revisions before the restored one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,9 +81,10 @@ pub(crate) fn fit(
         }
     }
     let bytes = db.size();
-    if bytes >= quota {
+    if bytes >= quota - quota / FULL_SHARE {
+        let when = if bytes >= quota { "" } else { "soon " };
         report(&format!(
-            "Warning: the database has {bytes} bytes, so members refuse writes with a quota of {quota}: start them with a larger --quota-backend-bytes"
+            "Warning: the database has {bytes} bytes, so members {when}refuse writes with a quota of {quota}: start them with a larger --quota-backend-bytes"
         ));
     }
     Ok(Fitted { file, bytes, last_row: Extent::of(&db)?.last_row, is_compacted, db })

@@ -93,6 +93,13 @@ pub(super) fn choose<'a>(
     Ok(holder)
 }
 
+/// Whether the newest state of the backup is a later one, with other users than the `restored` version.
+pub(super) fn have_changed(archive: &Archive, choice: &Choice, restored: UsersVersion) -> bool {
+    let Some(newest) = archive.catalogue.restorable() else { return false };
+    let last = archive.last_users(newest);
+    if newest.lineage == choice.full.name.lineage { last > restored } else { last != restored }
+}
+
 /// The object has all changes of users up to this time.
 fn time_of(holder: Holder<'_>) -> Time {
     match holder {

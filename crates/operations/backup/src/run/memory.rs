@@ -60,6 +60,7 @@ impl Recorder {
         let mut memory = Memory::new(cluster_name(cluster), &archive.catalogue, &found.coverage.ranges);
         // An empty location has no identity until the writer gives it the old one.
         memory.owner = memory.owner.or_else(|| before.memory.owner.clone());
+        memory.location = Some(archive.target.url().to_owned());
         let Some(newest) = memory.fulls.last() else { return };
         let every = Duration::from_millis(PACES * archive.target.pace());
         // The previous put is no progress: otherwise an idle cluster would never be idle.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use client::Code;
+
 use crate::{
     Cause, FORMAT, Fork, State, Target,
     archive::Archive,
@@ -28,8 +30,6 @@ use super::{
     memory,
 };
 
-/// A cluster that has written to a target within this many milliseconds is considered to be still using it.
-const IN_USE: u64 = 60_000;
 /// Timeout for a member to resend the backup's newest revisions, so that they can be compared.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// After this many failed reads the newest changes count as lost.
@@ -55,6 +55,8 @@ pub(crate) struct Start {
     pub(crate) chain: Option<Chain>,
     /// The size of the changes since the newest full backup.
     pub(crate) grown: u64,
+    /// See [`History::ends_with_users`].
+    pub(crate) doubts_users: bool,
 }
 
 /// Decides whether the last lineage continues, or a new one begins. `fork` is one that an inspection has found.
@@ -70,8 +72,7 @@ pub(crate) async fn start(
     let mut archive = read(target).await?;
     let listed = tokio::time::Instant::now();
     let mut at = source.ask().await?;
-    check_unused(&archive, &at)?;
-    rival::check_not_barred(source, &archive).await?;
+    rival::check_alone(source, &archive, &at).await?;
     let mut has_waited = false;
     for history in archive.catalogue.lineages.iter().filter(|history| history.lineage.cluster == at.cluster) {
         let silence =
@@ -97,14 +98,18 @@ pub(crate) async fn start(
         (None, _) if memory.fulls.is_empty() => "there is no backup yet".to_owned(),
         (None, _) => "the location is empty, but the cluster has had a backup there".to_owned(),
         (_, Some(fork)) => fork.text(),
-        (Some(history), None) => match go_on(source, &archive, history.clone(), &at).await? {
+        (Some(history), None) => match prove(source, &archive, history, &at).await? {
             Ok(start) => {
                 let earlier = match role {
                     Role::Writer { .. } => go_back(source, &archive, history, &at).await?,
                     Role::Guest => None,
                 };
                 let target = claim.renew(source, archive.target).await?;
-                return Ok(Start { target, ..earlier.unwrap_or(start) });
+                return Ok(Start {
+                    target,
+                    doubts_users: history.ends_with_users(),
+                    ..earlier.unwrap_or(start)
+                });
             }
             Err(reason) => reason,
         },
@@ -132,6 +137,7 @@ pub(crate) async fn start(
         full: None,
         state,
         grown: 0,
+        doubts_users: false,
     })
 }
 
@@ -160,27 +166,6 @@ async fn claim_lineage(target: &Target, lineage: Lineage, at: &Now, lease: Optio
     .await
 }
 
-/// Fails if another cluster still uses the target, such as the cluster that this one was restored from. The two
-/// clusters would remove each other's backups.
-fn check_unused(archive: &Archive, at: &Now) -> Result<()> {
-    let other = archive.catalogue.lineages.iter().find(|history| {
-        // Under a retention policy, the state stays as it was first written.
-        let times = history.state.map(|state| state.time).into_iter();
-        let mut times = times.chain(history.deltas.last().map(|delta| delta.time));
-        history.lineage.cluster != at.cluster && times.any(|time| time.0.abs_diff(at.time.0) < IN_USE)
-    });
-    other.map_or(Ok(()), |other| {
-        let cluster = other.lineage.cluster.0;
-        Err(Error::Foreign {
-            url: archive.target.url().to_owned(),
-            action: "it is in use".to_owned(),
-            reason: format!(
-                "cluster {cluster:x} has written there within the last minute; if this cluster was restored from it, wait a minute; otherwise each cluster needs its own location"
-            ),
-        })
-    })
-}
-
 /// Fails if this process would write unencrypted data to an encrypted backup, for example if `now` is called without keys.
 fn check_form(archive: &Archive) -> Result<()> {
     let is_encrypted = archive.catalogue.fulls().next_back().is_some_and(|full| full.form.age);
@@ -194,6 +179,38 @@ fn check_form(archive: &Archive) -> Result<()> {
             .to_owned(),
         obstacle: None,
     })
+}
+
+/// Like [`go_on`], if the cluster also has the users of the lineage. Equal keys prove all changes of users before the last
+/// revision, but a cluster that went back may lack those after it.
+async fn prove(
+    source: &Source,
+    archive: &Archive,
+    history: &History,
+    at: &Now,
+) -> Result<std::result::Result<Start, String>> {
+    let resumed = go_on(source, archive, history.clone(), at).await?;
+    // Without a quorum, the cluster does not tell its users, and no change of them is stored.
+    if resumed.is_err() || source.is_without_quorum {
+        return Ok(resumed);
+    }
+    let stored = {
+        let (archive, history) = (archive.clone(), history.clone());
+        blocking(move || Ok(archive.last_users(&history))).await?
+    };
+    let current = match source.users(false, None).await {
+        // etcd 3.4 lacks the call. Only full backups are taken of it.
+        Err(Error::Cluster(error))
+            if error.status().is_some_and(|status| status.code() == Code::Unimplemented) =>
+        {
+            stored
+        }
+        users => users?.0,
+    };
+    if current < stored {
+        return Ok(Err("the users of the cluster went back to an earlier state: it was restored".to_owned()));
+    }
+    Ok(resumed)
 }
 
 /// Resumes before full backups that were taken while no writer ran, as far back as the cluster has the changes. The cluster
@@ -255,6 +272,7 @@ async fn go_on(
             state: history.state,
             chain: archive.target.chain(newest + 1, link),
             grown: archive.bytes_since_full(&history),
+            doubts_users: false,
         }),
         Ok(Err(Ended::Refused(error))) => return Err(error),
         Ok(Err(Ended::Broken(broken))) => Err(broken.to_string()),

@@ -34,6 +34,9 @@ use crate::{
 /// Timeout for writing the last changes at shutdown, because a target can hang.
 const LAST: Duration = Duration::from_secs(30);
 
+/// Timeout for the last questions at shutdown, because the cluster may have lost its quorum.
+const LAST_QUESTIONS: Duration = Duration::from_secs(2);
+
 /// Maximum milliseconds between two records of the cluster's revision, so that each second has one.
 const MARK_EVERY: Millis = 900;
 
@@ -107,6 +110,10 @@ pub(super) async fn write(
             () = stop.as_mut() => Ok(()),
             ended = shell.run() => ended,
         };
+        if ended.is_ok() {
+            // Without an answer, the backup keeps the time of the last one as its end.
+            let _ = timeout(LAST_QUESTIONS, shell.ask_last()).await;
+        }
         match timeout(LAST, shell.finish()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => report(Event::Unfinished(error.to_string())),
@@ -147,7 +154,8 @@ impl Shell<'_> {
         repairs: bool,
         lease: Option<i64>,
     ) -> Shell<'a> {
-        let resume::Start { target, lineage, next, watched, anew, full, state, chain, grown } = start;
+        let resume::Start { target, lineage, next, watched, anew, full, state, chain, grown, doubts_users } =
+            start;
         monitor.set_writing(true);
         report(Event::Begins { lineage, revision: next - 1, anew });
         let known = state.map_or_else(crate::clock, |state| state.time);
@@ -159,7 +167,7 @@ impl Shell<'_> {
             lineage,
             next,
             full,
-            repairs: repairs || has_other_keys,
+            repairs: repairs || has_other_keys || doubts_users,
             state,
             schedule: settings.schedule.clone(),
             check_every: millis(settings.check_every),
@@ -172,7 +180,7 @@ impl Shell<'_> {
             report,
             lineage,
             watched,
-            writer: Writer::new(begin, 0).resuming(chain, grown, lease),
+            writer: Writer::new(begin, 0).resuming(chain, grown, lease).keeping(settings.retention),
             tasks: JoinSet::new(),
             begun: Instant::now(),
             known,
@@ -288,12 +296,7 @@ impl Shell<'_> {
         let lineage = self.lineage;
         match work {
             Work::Ask(question) => {
-                let asker = Asker {
-                    source: self.source.clone(),
-                    member: settings.member,
-                    seen: self.seen,
-                    known: self.writer.users.version(),
-                };
+                let asker = self.asker();
                 self.tasks.spawn(async move { Done::Asked(asker.ask(question).await) });
             }
             Work::Store(job) => {
@@ -340,8 +343,39 @@ impl Shell<'_> {
         }
     }
 
+    fn asker(&self) -> Asker {
+        Asker {
+            source: self.source.clone(),
+            member: self.settings.member.clone(),
+            seen: self.seen,
+            known: self.writer.users.version(),
+        }
+    }
+
+    /// Receives what has happened up to the stop. The second question asks for the leases in the changes that the first has
+    /// brought.
+    async fn ask_last(&mut self) -> std::result::Result<(), Ended> {
+        for _ in 0..2 {
+            let question = self.writer.last_question();
+            let asked = self.asker().ask(question).await?;
+            let revision = asked.copy.as_ref().map_or(asked.answer.revision, |copy| copy.revision);
+            self.hear(Done::Asked(Ok(asked)))?;
+            while self.writer.lacks(revision) {
+                let (whole, leases) = self.watched.next().await?;
+                let now = self.now();
+                self.writer.revision(&whole, leases, now);
+            }
+        }
+        Ok(())
+    }
+
     /// Stores all changes received so far.
     async fn finish(mut self) -> Result<()> {
+        while let Some(work) = self.writer.take_work() {
+            if matches!(work, Work::Store(_) | Work::Safe(..)) {
+                self.begin(work);
+            }
+        }
         // A running write must finish before the same job is started again.
         while self.writer.is_storing()
             && let Some(done) = self.tasks.join_next().await

@@ -3,18 +3,15 @@
 
 use std::time::Duration;
 
-use client::{Client, Reason};
-use keyspace::Own;
-use proto::{etcdserverpb as pb, mvccpb::KeyValue};
+use client::Client;
+use proto::etcdserverpb as pb;
 use tokio::time::{Instant, sleep};
 use types::KeyRange;
 
 use super::range_of;
 use crate::{
-    Archive, Full, History, Target, Time, Until,
-    belonging::owner,
+    Archive, Belonging, Target, Time, Until, belonging,
     error::{Error, Result},
-    history::{self, Event, Since},
     past::{Progress, Source, State, blocking, no_times},
     restore::RAISED_BY,
 };
@@ -25,8 +22,6 @@ const WAIT_MAX: Duration = Duration::from_secs(15);
 const LIST_EVERY: Duration = Duration::from_millis(500);
 /// The writer notes the revision once a second, so a state may be this many milliseconds older than a time.
 const NOTED_EVERY: u64 = 1500;
-/// The number of the cluster's keys that are looked for in a backup, to recognise a restored cluster.
-const SAMPLE_KEYS: i64 = 32;
 
 /// A running cluster.
 #[derive(Clone, Copy)]
@@ -83,35 +78,6 @@ fn foreign(target: &Target, why: &str) -> Error {
     ))
 }
 
-/// Whether a cluster only shares its id with the one that wrote `history`, as all do that have the same addresses. It
-/// then lacks the owner's key, and has not merely lost it in a deletion. `false` where that cannot be seen.
-async fn is_namesake(client: &Client, target: &Target, history: &History) -> Result<bool> {
-    let target = target.clone();
-    // The undo itself does not need this document, so its damage must not stop it.
-    let owner = blocking(move || owner::read(&target), &|| {}).await.unwrap_or_default();
-    let Some(owner) = owner.filter(|owner| owner.cluster == format!("{:x}", history.lineage.cluster.0))
-    else {
-        return Ok(false);
-    };
-    let KeyRange { key, end: range_end } = range_of(owner::KEYS.as_bytes());
-    let now = pb::RangeRequest { key, range_end, keys_only: true, ..Default::default() };
-    let has_key = |pairs: &[KeyValue]| pairs.iter().any(|pair| pair.key == owner::key(&owner));
-    let keys = match client.range(now.clone()).await {
-        Err(error) if error.reason() == Some(Reason::PermissionDenied) => return Ok(false),
-        read => read?.kvs,
-    };
-    let full = history.fulls.last().filter(|full| full.time() >= owner.time && !has_key(&keys));
-    let Some(revision) = full.map(Full::revision) else { return Ok(false) };
-    match client.range(pb::RangeRequest { revision, ..now }).await {
-        // A deletion would also have taken the keys of other locations.
-        Err(error) if error.reason() == Some(Reason::Compacted) => {
-            Ok(keys.iter().any(|pair| Some(pair.create_revision) <= history.newest()))
-        }
-        Err(error) if error.reason() == Some(Reason::FutureRevision) => Ok(true),
-        read => Ok(!has_key(&read?.kvs)),
-    }
-}
-
 impl Source {
     /// Like [`Source::state`], for a state that is to be written into a cluster. If a time is asked for that the backup
     /// has not reached, it is waited for.
@@ -160,55 +126,10 @@ impl Source {
                 )));
             }
         };
-        let header = live.header().await?;
-        let lineages = list(target, report).await?.catalogue.lineages;
-        let written = lineages.iter().rfind(|history| history.lineage.cluster.0 == header.cluster_id);
-        let is_writer = match written {
-            Some(history) => !is_namesake(live.client, target, history).await?,
-            None => false,
-        };
-        // A restored cluster has a new id, and the backup knows it only after the next full backup. Among the backup's
-        // own keys is a random secret. Other keys may be equal by chance, so they count only after raised revisions.
-        if lineages.is_empty()
-            || is_writer
-            || self.shares_a_row(Live { prefix: Own::Backup.prefix().as_bytes(), ..live }, report).await?
-            || header.revision >= RAISED_BY && self.shares_a_row(live, report).await?
-        {
-            return Ok(());
+        match belonging(live, &live.header().await?, target, report).await? {
+            Belonging::Own { .. } => Ok(()),
+            Belonging::Other(why) | Belonging::Unknown(why) => Err(foreign(target, &why)),
         }
-        if written.is_some() {
-            return Err(foreign(target, "its writer had this cluster's id, but not its past"));
-        }
-        let hint = if header.revision >= RAISED_BY { ", unless that was just restored from it" } else { "" };
-        Err(foreign(target, &format!("it has nothing from the cluster {:x}{hint}", header.cluster_id)))
-    }
-
-    /// Whether the backup has one of the first keys of the prefix with the same value and revisions. A restore keeps
-    /// those, and a copy does not.
-    async fn shares_a_row(&self, live: Live<'_>, report: &dyn Fn(Progress)) -> Result<bool> {
-        let range = range_of(live.prefix);
-        let request = pb::RangeRequest {
-            key: range.key,
-            range_end: range.end,
-            limit: SAMPLE_KEYS,
-            ..Default::default()
-        };
-        let pairs = match live.client.range(request).await {
-            Err(error) if error.reason() == Some(Reason::PermissionDenied) => return Ok(false),
-            read => read?.kvs,
-        };
-        let Some((first, last)) = pairs.first().zip(pairs.last()) else { return Ok(false) };
-        let (key, end) = (first.key.clone(), [&last.key[..], &[0]].concat());
-        let source = self.clone();
-        let search = move || {
-            let mut is_shared = false;
-            history::read::<Error>(&source, &key, &end, Since::Revision(i64::MAX), &mut |event| {
-                is_shared |= matches!(event, Event::Version(version) if pairs.contains(&version.pair));
-                Ok(())
-            })?;
-            Ok(is_shared)
-        };
-        blocking(search, &|| report(Progress::Read(0))).await
     }
 
     /// The end of the chosen lineage, or of the newest. If it is before the cluster's `revision`, it is waited for some

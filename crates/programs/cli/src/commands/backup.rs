@@ -2,6 +2,7 @@
 
 pub(super) mod answer;
 mod certified;
+pub(super) mod doubts;
 mod drill;
 mod get;
 mod key;

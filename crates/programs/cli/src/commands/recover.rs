@@ -3,6 +3,7 @@
 mod first;
 mod judge;
 mod rivals;
+mod lacks;
 mod source;
 mod steps;
 
@@ -87,7 +88,9 @@ pub(crate) async fn plan(context: Context) -> Done {
     {
         output::eprint_text(&format!("Warning: {}\n", unclear.what));
     }
-    chosen.into_iter().for_each(|chosen| warn(&left[chosen]));
+    if let Some(chosen) = chosen {
+        lacks::report(&context, &left[chosen]).await;
+    }
     let mut rows: Vec<Row> =
         left.iter().enumerate().map(|(at, survivor)| row(survivor, chosen == Some(at))).collect();
     rows.extend(live.iter().map(Live::row));
@@ -99,16 +102,6 @@ pub(crate) async fn plan(context: Context) -> Done {
         output::say(format!("\n{}", steps::text(&verdict, &left, &live, &encryption::key_flags(&context))))?;
     }
     Ok(())
-}
-
-/// Says what a new cluster lacks, or should not have.
-fn warn(survivor: &Survivor) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    for warning in
-        [steps::age_warning(survivor, now.as_secs()), steps::claims_warning(survivor)].into_iter().flatten()
-    {
-        output::eprint_text(&format!("Warning: {warning}\n"));
-    }
 }
 
 fn row(survivor: &Survivor, chosen: bool) -> Row {
@@ -166,7 +159,7 @@ pub(crate) async fn apply(context: Context) -> Done {
     if let Some(unclear) = rivals::check(&context, &survivor).await? {
         return Err(unclear);
     }
-    warn(&survivor);
+    lacks::report(&context, &survivor).await;
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let raised_by = if context.flags.get(flag::KEEP_REVISIONS) { 0 } else { RAISED_BY };
     let aside = renewal.run(&format!("recovered-{}", since.as_nanos()), raised_by)?;

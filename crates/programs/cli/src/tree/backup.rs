@@ -154,11 +154,14 @@ static DRILL: Command<Run> = Command {
 
 static PRUNE: Command<Run> = Command {
     name: "prune",
-    short: "Remove backups beyond the retention of --keep, as `run` does after each full backup",
+    short: "Remove backups beyond the retention policy, as `run` does after each full backup",
     flags: &[
         TO,
         INSTANCE_CREDENTIALS,
-        KEEP,
+        Flag {
+            help: "full backups to keep, as for `run`. Without the flag, the policy that the writer has stored applies, if there is one",
+            ..KEEP
+        },
         KEY_FILE,
         ENCRYPT_TO,
         flag::ACCEPT_LOSS.help("remove damaged objects instead, and stop reporting lost changes"),

@@ -11,16 +11,17 @@ use std::{
 
 use cluster::Member;
 use golang::path_error;
-use keyspace::Class;
+use keyspace::{Class, Own};
+use mvcc::{KeyValue, Keys};
 use node::{BootError, DbFacts, FoundingClaim, FoundingId};
 use snapshots::{Failure, Key, dbfile};
 use state::State;
-use types::raft::Entry;
+use types::{KeyRange, raft::Entry};
 use vfs::{Disk, File};
 use wal::Recovered;
 
 use super::{
-    Peer, Survivor,
+    Backups, Peer, Survivor,
     damaged::{self, Damage},
     database::{self, Database},
     identity,
@@ -132,6 +133,7 @@ impl Files {
             state: state_name(&id, &metadata.cluster_id.to_string(), hard_state.term, last),
             written: last_written(&self.member.wal_dir()).unwrap_or_default(),
             claims: claims(&state),
+            backups: backups(&state),
             damage: self.damage.why.clone(),
             dropped: self.damage.dropped,
             complete: self.damage.dropped == 0 && !self.damage.is_end_unknown,
@@ -147,6 +149,27 @@ fn claims(state: &State) -> u64 {
     let leases = state.leases();
     let leased = leases.iter().flat_map(|lease| leases.keys(lease.id));
     leased.filter(|key| Class::of(key, true) == Class::Claim).count() as u64
+}
+
+/// Reads the keys of docs/format/backup.md. Rows that cannot be read are left out: the recovery then says that it could
+/// not compare.
+fn backups(state: &State) -> Backups {
+    let (store, auth) = (state.store(), state.auth());
+    let mut found =
+        Backups { auth_revision: auth.revision(), auth_enabled: auth.is_enabled(), ..Backups::default() };
+    let prefix = Own::Backup.prefix();
+    let listing = store.range(&KeyRange::new(prefix, Own::Backup.end()), 0, 0, Keys::Include);
+    for row in listing.map(|listing| listing.rows).unwrap_or_default() {
+        let name = String::from_utf8_lossy(&row.key[prefix.len()..]);
+        found.owners.extend(name.strip_prefix("owner/").map(str::to_owned));
+        let location = || {
+            let stored = store.fetch(&row).ok()?;
+            let memory: serde_json::Value = serde_json::from_slice(KeyValue::decode(&stored)?.value).ok()?;
+            Some(memory["location"].as_str()?.to_owned())
+        };
+        found.locations.extend(name.starts_with("memory/").then(location).flatten());
+    }
+    found
 }
 
 fn peer(member: &Member) -> Peer {

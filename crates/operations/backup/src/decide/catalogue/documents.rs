@@ -89,6 +89,9 @@ pub struct State {
     /// Like [`Seal::recipients`], for the deltas of this writer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipients: Option<u32>,
+    /// The writer's retention policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep: Option<Retention>,
 }
 
 /// A stored delta that records a change of users. It may have no revision, so no gap would show its loss.

@@ -169,7 +169,7 @@ impl Verdict {
                 "a running writer takes a new full backup by itself; if this persists, read its log, or start a writer"
             }
             Verdict::Foreign => {
-                "give each cluster, and each copy of a cluster, a location of its own; after a restore, wait a minute"
+                "give each cluster, and each copy of a cluster, a location of its own; after a restore, wait a minute, unless the writer's log says to hand the location over"
             }
             Verdict::Unknown => {
                 "check that the location is mounted or reachable; the writer's log has the error"

@@ -116,8 +116,6 @@ impl Recorder {
         time: Time,
         delta: &mut Builder,
     ) -> bool {
-        // After a rollback, no full backup would ever have that version.
-        self.inherited.take_if(|delta| delta.version > version.number());
         let copy = self.offered.take().filter(|copy| copy.version == version);
         let before = self.seen.replace(Seen { version, revision, time });
         let Some(before) = before.filter(|before| before.version != version) else { return false };

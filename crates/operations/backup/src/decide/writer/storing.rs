@@ -90,6 +90,7 @@ impl Writer {
             revision: at.revision,
             since: self.since,
             writer: self.lease,
+            keep: self.keep,
             // The target adds the recipients.
             ..State::default()
         };

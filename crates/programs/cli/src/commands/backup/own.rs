@@ -1,9 +1,10 @@
 //! Finds the cluster's own backup, for commands without `--from`: in the context, or from a member. Members name it to
 //! users who may read every key.
 
-use backup::Archive;
+use backup::{Belonging, Target, undo::Live};
 use client::{Client, Reason, get_page};
 use cmdline::words;
+use keyspace::Own;
 use proto::etcdserverpb as pb;
 use routes::Route;
 use serde::Deserialize;
@@ -119,11 +120,11 @@ async fn find(context: &Context) -> Result<Context, Missing> {
         return Err(Missing::Unknown("--no-backup is given".into()));
     }
     if let Some(location) = context.named().and_then(|entry| entry.backup.as_ref()) {
-        return reading(context, location).map_err(Missing::Unusable);
+        return of_context(context, location).await.map_err(Missing::Unusable);
     }
     let client = context.connect().await.map_err(|failed| Missing::Unknown(failed.what))?;
     let kept = ask(&client).await.map_err(Missing::Unknown)?;
-    checked(context, &kept).map_err(|failed| {
+    checked(context, &client, &kept.target).await.map_err(|failed| {
         let what = format!("the members back up to {}, but {}", kept.target, failed.what);
         Missing::Unusable(Failed::misused(what).next(failed.next.or(NAME_IT)))
     })
@@ -133,7 +134,6 @@ async fn find(context: &Context) -> Result<Context, Missing> {
 #[derive(Deserialize)]
 struct Kept {
     target: String,
-    cluster: doctor::Id,
 }
 
 /// The first answer that names a backup.
@@ -157,27 +157,64 @@ async fn ask(client: &Client) -> Result<Kept, String> {
     Err(why.into())
 }
 
-/// On this machine, the same path or bucket name may lead to nothing, or to the backup of another cluster.
-fn checked(context: &Context, kept: &Kept) -> Done<Context> {
-    // The address of an object store comes only from the user's environment, like the credentials that go there.
-    let (location, store) = match kept.target.strip_prefix("file://") {
-        Some(path) => (path, None),
-        None => kept
-            .target
-            .rsplit_once(" on ")
-            .map_or((&*kept.target, None), |(bucket, store)| (bucket, Some(store))),
+/// Whose backup the location of a command holds.
+async fn belonging(context: &Context, client: &Client) -> Done<Belonging> {
+    // Unlike a read, this needs no permission.
+    let header = client.status(pb::StatusRequest {}).await?.header.unwrap_or_default();
+    let live = Live { client, prefix: Own::Backup.prefix().as_bytes() };
+    Ok(backup::belonging(live, &header, &target(context)?, &|_| {}).await?)
+}
+
+/// The backup that a context names. It is needed most when the cluster is lost, so only a proof refuses it.
+async fn of_context(context: &Context, location: &str) -> Done<Context> {
+    let context = reading(context, location)?;
+    if context.flags.optional(flag::OTHER_CLUSTER) == Some(true) {
+        return Ok(context);
+    }
+    let found = async { belonging(&context, &context.connect().await?).await };
+    let why = match found.await {
+        Ok(Belonging::Own { .. }) => return Ok(context),
+        Ok(Belonging::Other(why)) => {
+            let what =
+                format!("{}its backup at {location} belongs to another cluster: {why}", context.header());
+            return Err(Failed::misused(what).next(format!(
+                "correct the context's `backup`; --from {} reads that backup anyway",
+                output::quoted(location)
+            )));
+        }
+        Ok(Belonging::Unknown(why)) => why,
+        Err(failed) => failed.what,
     };
-    if kept.target.starts_with("file://") && !std::path::Path::new(location).is_dir() {
+    output::eprint_text(&format!("Not checked: whether the backup at {location} is this cluster's: {why}\n"));
+    Ok(context)
+}
+
+/// A location as a writer names it, in the form of `--from`. `open` gives its target.
+pub(in crate::commands) fn located(
+    url: &str,
+    open: impl FnOnce(&str) -> Done<Target>,
+) -> Done<(&str, Target)> {
+    // The address of an object store comes only from the user's environment, like the credentials that go there.
+    let (location, store) = match url.strip_prefix("file://") {
+        Some(path) => (path, None),
+        None => url.rsplit_once(" on ").map_or((url, None), |(bucket, store)| (bucket, Some(store))),
+    };
+    if url.starts_with("file://") && !std::path::Path::new(location).is_dir() {
         return Err(Failed::new("that directory cannot be opened on this machine"));
     }
-    let context = reading(context, location)?;
-    let target = target(&context)?;
+    let target = open(location)?;
     if store.is_some() && target.url() == location {
         return Err(Failed::new("no variable here names that object store")
             .next("the variables that the members have, such as AWS_ENDPOINT_URL"));
     }
-    let lineages = Archive::read(&target)?.catalogue.lineages;
-    if lineages.last().is_none_or(|history| history.lineage.cluster.0 != kept.cluster.0) {
+    Ok((location, target))
+}
+
+/// On this machine, the same path or bucket name may lead to nothing, or to the backup of another cluster.
+async fn checked(context: &Context, client: &Client, url: &str) -> Done<Context> {
+    let (location, _) = located(url, |location| target(&reading(context, location)?))?;
+    let context = reading(context, location)?;
+    if belonging(&context, client).await? != (Belonging::Own { is_newest: true }) {
         return Err(Failed::new("from here, the newest backup there is not this cluster's"));
     }
     Ok(context)

@@ -38,7 +38,7 @@ struct Planned {
 
 pub(crate) async fn run(context: Context) -> Done {
     let target = existing_target(&context)?;
-    let retention = Retention::parse(context.flags.get(flag::KEEP)).map_err(Failed::misused)?;
+    let keep = Retention::parse(context.flags.get(flag::KEEP)).map_err(Failed::misused)?;
     let planned = match (context.flags.get(flag::ACCEPT_LOSS), side(&context)?) {
         (true, Some(side)) => keeping_side(&target, side)?,
         (true, None) if context.flags.get(flag::DRY_RUN) => {
@@ -46,7 +46,7 @@ pub(crate) async fn run(context: Context) -> Done {
         }
         (true, None) => accepting_loss(&target, answer::read_all(&target)?)?,
         (false, Some(_)) => return Err(Failed::misused("--side removes a history, and needs --accept-loss")),
-        (false, None) => by_retention(&target, retention)?,
+        (false, None) => by_retention(&target, keep, context.flags.changed(flag::KEEP))?,
     };
     let Planned { mut archive, mut pruning, purpose, plan } = planned;
     let Some(mut goal) = plan.ask(&context, None).await? else { return Ok(()) };
@@ -117,9 +117,21 @@ fn check(before: &Archive, pruning: &Pruning, purpose: Purpose, goal: &mut Goal)
     Ok(names.len() - left.len())
 }
 
+/// The policy that applies, and where it comes from. `keep` is the value of the flag, or its default.
+fn policy(keep: Retention, is_given: bool, stored: Option<Retention>) -> (Retention, String) {
+    match stored {
+        Some(stored) if !is_given || stored == keep => (stored, "the writer's policy".to_owned()),
+        Some(stored) => (keep, format!("from --keep; the writer's policy is {stored}")),
+        None if is_given => (keep, "from --keep".to_owned()),
+        None => (keep, "the default, because the writer has stored no policy".to_owned()),
+    }
+}
+
 /// The objects that retention does not keep.
-fn by_retention(target: &Target, retention: Retention) -> Done<Planned> {
+fn by_retention(target: &Target, keep: Retention, is_given: bool) -> Done<Planned> {
     let archive = Archive::read(target)?;
+    let (retention, origin) = policy(keep, is_given, archive.catalogue.retention());
+    output::eprint_text(&format!("keeping {retention}: {origin}\n"));
     let thins = match archive.without_noted_damage().would_thin(retention, backup::clock()) {
         // Changes that cannot be read do not keep other objects. The thinning reports the error.
         Err(error) if error.obstacle().is_some() => true,

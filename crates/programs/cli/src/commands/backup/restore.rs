@@ -7,7 +7,7 @@ use cmdline::typed;
 use serde_json::json;
 use snapshots::NewMember;
 
-use super::{access, bytes, certified, past, side, span, target, until};
+use super::{access, bytes, certified, doubts::Doubts, past, side, span, target, until};
 use crate::{
     change::Goal,
     commands::encryption,
@@ -68,15 +68,15 @@ pub(crate) async fn run(context: Context) -> Done {
     past::with_progress("checking the directory", |_| check(&restored, &restore.member))?;
     let unchanged = Amendment::default();
     let amendment = restored.amendment.as_ref().unwrap_or(&unchanged);
-    if let Some(warning) =
-        amended::warning(restored.leased, restored.plan.revision, restored.amendment.as_ref())
-    {
-        output::eprint_text(&warning);
+    let later = restored.amendment.as_ref();
+    Doubts {
+        newer: Vec::new(),
+        leased: Some((restored.leased, amended::known_of_leases(restored.plan.revision, later))),
+        revoked_after: cluster.contains("https://").then(|| amended::end_of_revocations(later).to_owned()),
+        has_later_users: restored.has_later_users,
     }
+    .print();
     output::eprint_text(&amended::doubts(amendment));
-    if cluster.contains("https://") {
-        output::eprint_text(&amended::revocations(restored.amendment.as_ref()));
-    }
     let time = restored.time.map(|time| time.to_string());
     let row = Row::new(
         [

@@ -37,7 +37,7 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
             }
             text.push_str("\n\n");
             text.push_str(&format!(
-                "On the machine of {}, with no member running on {}:\n\n  mainstay recover apply {}{}{} --state {}\n\n{}",
+                "On the machine of {}, as the user that runs the member, and with no member running on {}:\n\n  mainstay recover apply {}{}{} --state {}\n\n{}",
                 label(&best.name, &best.id),
                 best.data_dir,
                 quoted(&best.data_dir),
@@ -51,8 +51,8 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
     }
 }
 
-/// A warning if the survivor may lack much more than the last writes. `now` is in seconds since 1970.
-pub(super) fn age_warning(survivor: &Survivor, now: u64) -> Option<String> {
+/// A warning if the survivor's own files show that it lacks writes.
+pub(super) fn damage_warning(survivor: &Survivor) -> Option<String> {
     let name = label(&survivor.name, &survivor.id);
     let why = if survivor.itself().is_some_and(|own| own.outside) {
         format!(
@@ -71,6 +71,11 @@ pub(super) fn age_warning(survivor: &Survivor, now: u64) -> Option<String> {
     } else {
         return None;
     };
+    Some(why)
+}
+
+/// Where the survivor's data ends. `now` is in seconds since 1970.
+pub(super) fn age(survivor: &Survivor, now: u64) -> String {
     let seconds = i64::try_from(now.saturating_sub(survivor.written)).unwrap_or(i64::MAX);
     let age = match seconds {
         _ if survivor.written == 0 => "at an unknown time".to_owned(),
@@ -79,20 +84,11 @@ pub(super) fn age_warning(survivor: &Survivor, now: u64) -> Option<String> {
         7_200..172_800 => format!("{} ago", count(seconds / 3_600, "hour")),
         _ => format!("{} ago", count(seconds / 86_400, "day")),
     };
-    Some(format!(
-        "{why}. Its data ends at revision {}, and its log was last written {age}. A backup may be newer: `mainstay backup show --to BACKUP`",
+    format!(
+        "The data of {} ends at revision {}, and its log was last written {age}.",
+        label(&survivor.name, &survivor.id),
         survivor.revision
-    ))
-}
-
-/// A warning if the new cluster has keys with leases.
-pub(super) fn claims_warning(survivor: &Survivor) -> Option<String> {
-    let keys = count(i64::try_from(survivor.claims).unwrap_or(i64::MAX), "key");
-    (survivor.claims > 0).then(|| format!(
-        "the new cluster has {keys} with a lease. Such a key is a claim of a process, like a lock or a leadership, and may \
-         have ended or changed hands after this data was written. Each lease starts again with its full time to live. Before \
-         programs that elect a leader reconnect, look at `mainstay lease list`, and revoke the leases of former holders"
-    ))
+    )
 }
 
 /// Describes which survivor was chosen, why, and what is lost.
@@ -100,7 +96,7 @@ fn choice(left: &[Survivor], chosen: usize) -> String {
     let best = &left[chosen];
     let name = label(&best.name, &best.id);
     let others = left.iter().enumerate().filter(|(at, _)| *at != chosen).map(|(_, other)| other);
-    let mut said = vec![format!("{name} has the newest data.")];
+    let mut said = vec![format!("{name} has the newest data of those that are left.")];
     for other in others {
         let other_name = label(&other.name, &other.id);
         said.push(match other.surplus(best) {
@@ -200,7 +196,7 @@ mod tests {
         left[0].members[3].client_urls = vec!["https://db4.example:2379".into()];
         let text = text(&Verdict::Renew { chosen: 0 }, &left, &[], "");
         for part in [
-            "2 of 5 voting members are left, but a quorum needs 3. m1 has the newest data.",
+            "2 of 5 voting members are left, but a quorum needs 3. m1 has the newest data of those that are left.",
             "m2 has entries of the log that m1 lacks (27);",
             "Writes that only m3, m4, m5 had are lost.",
             "\n  mainstay recover apply /data/1 --state 5-20-abc\n",
@@ -222,23 +218,18 @@ mod tests {
     }
 
     #[test]
-    fn the_age_of_a_removed_or_damaged_survivor_is_given() {
+    fn every_survivor_has_an_age_and_a_removed_or_damaged_one_a_warning() {
         let mut survivor = Survivor { written: 1_000, revision: 9, ..survivor(1, (5, 20)) };
-        assert_eq!(age_warning(&survivor, 12_000), None);
+        assert!(age(&survivor, 12_000).ends_with("revision 9, and its log was last written 3 hours ago."));
+        assert_eq!(damage_warning(&survivor), None);
         survivor.damage = "its log is damaged".into();
-        assert!(age_warning(&survivor, 1_001).unwrap().contains("damaged. Its data ends at revision 9"));
+        assert!(damage_warning(&survivor).unwrap().contains("may lack the latest writes"));
         survivor.complete = true;
-        assert_eq!(age_warning(&survivor, 1_001), None);
+        assert_eq!(damage_warning(&survivor), None);
         (survivor.complete, survivor.dropped) = (false, 2);
-        assert!(
-            age_warning(&survivor, 1_001).unwrap().contains("drops 2 entries of the log, from index 21 on")
-        );
+        assert!(damage_warning(&survivor).unwrap().contains("drops 2 entries of the log, from index 21 on"));
         survivor.members[0].outside = true;
-        let warning = age_warning(&survivor, 12_000).unwrap();
-        assert!(
-            warning.starts_with("m1 was removed") && warning.contains("written 3 hours ago"),
-            "{warning}"
-        );
+        assert!(damage_warning(&survivor).unwrap().starts_with("m1 was removed"));
     }
 
     #[test]

@@ -6,10 +6,7 @@ use backup::{Amendment, Fate};
 use keyspace::Own;
 use serde_json::{Value, json};
 
-use crate::{
-    commands::backup::bytes,
-    output::{count, shown},
-};
+use crate::output::{count, shown};
 
 /// Maximum number of lines of a list in the text. JSON has all.
 const LINES_MAX: usize = 20;
@@ -96,32 +93,24 @@ fn list(title: &str, mut lines: Vec<String>) -> String {
     format!("{title}\n  {}\n", lines.join("\n  "))
 }
 
-/// The warning about `leased` restored keys, unless the backup shows that their holders have kept them.
-pub(super) fn warning(leased: u64, revision: i64, amendment: Option<&Amendment>) -> Option<String> {
-    let doubt = match amendment {
-        _ if leased == 0 => return None,
+/// What the restored keys' leases are known by. No backup shows what happened after its end, so they are always in doubt.
+pub(super) fn known_of_leases(revision: i64, amendment: Option<&Amendment>) -> String {
+    match amendment {
         None => format!("exactly as at revision {revision}"),
         Some(Amendment { is_partial: true, .. }) => "and some later changes are not known".to_owned(),
-        Some(Amendment { seen_until: None, .. }) => format!("and nothing is known after revision {revision}"),
-        Some(_) => return None,
-    };
-    Some(format!(
-        "Warning: restored {} with a lease, {doubt}. A lock that has changed hands since returns to its former holder: \
-         before clients connect, see `mainstay lease list`, and revoke such leases\n",
-        count(bytes(leased), "key")
-    ))
+        Some(later) => {
+            format!("and nothing is known after revision {}", later.seen_until.unwrap_or(revision))
+        }
+    }
 }
 
-/// The warning for a cluster with certificates. Even a whole backup may have ended before the last revocation.
-pub(super) fn revocations(amendment: Option<&Amendment>) -> String {
-    let end = if amendment.is_some_and(|later| !later.is_partial) {
+/// The point after which revocations are not known.
+pub(super) fn end_of_revocations(amendment: Option<&Amendment>) -> &'static str {
+    if amendment.is_some_and(|later| !later.is_partial) {
         "the end of the backup"
     } else {
         "the restored revision"
-    };
-    format!(
-        "Warning: certificates that were revoked after {end} may work again: once the cluster runs, run `mainstay cert sync` where ca.key is\n"
-    )
+    }
 }
 
 /// The warnings about what the later changes leave open.
@@ -181,14 +170,11 @@ mod tests {
     }
 
     #[test]
-    fn leases_are_doubted_unless_the_later_changes_are_known() {
+    fn leases_are_known_only_up_to_the_end_of_the_backup() {
         let seen = Amendment { seen_until: Some(9), ..Amendment::default() };
         let partial = Amendment { is_partial: true, ..seen.clone() };
-        assert_eq!(warning(2, 5, Some(&seen)), None);
-        assert_eq!(warning(0, 5, None), None);
         assert!(doubts(&seen).is_empty() && doubts(&partial).contains("removed later may be missing"));
-        for amendment in [None, Some(&partial), Some(&Amendment::default())] {
-            assert!(warning(2, 5, amendment).unwrap().starts_with("Warning: restored 2 keys with a lease"));
-        }
+        assert!(known_of_leases(5, Some(&seen)).ends_with("nothing is known after revision 9"));
+        assert!(known_of_leases(5, Some(&Amendment::default())).ends_with("after revision 5"));
     }
 }
