@@ -24,7 +24,7 @@ use os::IgnorePoison;
 use routes::{Mount, Route};
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
-use serve::{Acceptor, Answer, Listen, RemovedMembers, Routes, Sockets, TlsSide};
+use serve::{Acceptor, Answer, Hangs, Listen, RemovedMembers, Routes, Sockets, TlsSide};
 use tls::{Loaded, distrust::Distrust, issued, watched::HUNG_AFTER};
 use ui::Site;
 
@@ -42,6 +42,7 @@ pub(crate) struct Trust {
     pub(crate) members: Option<&'static str>,
     distrust: Distrust,
     removed: RemovedMembers,
+    hangs: Hangs,
     data_dir: PathBuf,
     /// The time between two checks for findings.
     check_interval: Duration,
@@ -73,6 +74,7 @@ impl Trust {
             members: listen.members,
             distrust: listen.distrust.clone(),
             removed: listen.removed.clone(),
+            hangs: listen.hangs.clone(),
             data_dir: data_dir.to_owned(),
             check_interval,
             clients: Mutex::new(Clients::new(kept::clients(data_dir), check_interval)),
@@ -101,6 +103,7 @@ impl Trust {
         housekeeping.spawn(async move |port| {
             tokio::join!(
                 stored::follow(&trust, &summary, &port),
+                stored::catch_up_after_hangs(&trust, &port),
                 kept::save(&trust),
                 compare::run(&trust, questions)
             );

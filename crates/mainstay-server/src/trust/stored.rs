@@ -26,6 +26,8 @@ const PIECE_BYTES: usize = 64 << 10;
 const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after storing has failed, as it does while the database is full.
 const STORE_PAUSE: Duration = Duration::from_secs(5);
+/// A member without a quorum serves again after this time, with the lists that it has.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// A larger list would exceed the usual limit of a request, and stays a file.
 const STORED_BYTES_MAX: usize = 1 << 20;
 
@@ -46,6 +48,22 @@ pub(super) async fn follow(trust: &Trust, summary: &node::Summary, port: &Port) 
         {
             stores_from = Instant::now() + STORE_PAUSE;
         }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Applies what was revoked while the process hung, before it serves clients again. Runs until the member stops.
+pub(super) async fn catch_up_after_hangs(trust: &Trust, port: &Port) {
+    let apply = async || {
+        // After a linearizable read, the member has all that the cluster had. It fails while the leader is not known.
+        let request = pb::RangeRequest { count_only: true, serializable: false, ..range_of(Own::Revocation) };
+        while read(port, request.clone()).await.is_err() {
+            sleep(INTERVAL).await;
+        }
+        Follower::default().apply(trust, port).await
+    };
+    loop {
+        trust.hangs.beat(async { drop(timeout(CATCH_UP_TIMEOUT, apply()).await) }).await;
         sleep(INTERVAL).await;
     }
 }

@@ -88,6 +88,7 @@ pub struct Acceptor {
     members: Option<&'static str>,
     removed: RemovedMembers,
     distrust: Distrust,
+    hangs: crate::Hangs,
 }
 
 impl Acceptor {
@@ -103,6 +104,8 @@ impl Acceptor {
             members: listen.members,
             removed: listen.removed.clone(),
             distrust: listen.distrust.clone(),
+            // Catching up needs the other members.
+            hangs: if side == TlsSide::Client { listen.hangs.clone() } else { crate::Hangs::default() },
         })
     }
 

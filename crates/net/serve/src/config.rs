@@ -20,6 +20,8 @@ pub struct Listen {
     pub members: Option<&'static str>,
     /// The members whose certificates are refused at the listeners for members, and are those of users elsewhere.
     pub removed: crate::RemovedMembers,
+    /// When the listeners for clients wait for [`Listen::distrust`] to be brought up to date.
+    pub hangs: crate::Hangs,
     /// The certificates that all listeners refuse, whatever their files say.
     pub distrust: tls::distrust::Distrust,
     /// `SO_REUSEPORT` on TCP listeners (`--socket-reuse-port`).

@@ -1,13 +1,6 @@
 //! Serves one connection: detects its protocol, then answers its requests.
 
-use std::{
-    cell::Cell,
-    future::{pending, poll_fn},
-    rc::Rc,
-    sync::Arc,
-    task::Poll,
-    time::Duration,
-};
+use std::{cell::Cell, future::poll_fn, rc::Rc, sync::Arc, task::Poll, time::Duration};
 
 use bytes::BytesMut;
 use http2::PREFACE;
@@ -103,18 +96,10 @@ pub(crate) async fn serve<A: App>(thread: Rc<Thread>, app: Rc<A>, incoming: Inco
         has_login,
     });
     let remote = Rc::clone(&peer.remote);
-    let lost = async {
-        match standing {
-            Some(standing) => standing.lost().await,
-            None => pending().await,
-        }
-    };
-    tokio::select! {
-        biased;
-        () = answer(Rc::clone(&thread), app, peer, socket, pages_only) => {}
-        why = lost => {
-            (thread.common.notify)(Notice::Rejected { traffic, remote: remote.to_string(), error: why.into() });
-        }
+    let served = std::pin::pin!(answer(Rc::clone(&thread), app, peer, socket, pages_only));
+    let Some(mut standing) = standing else { return served.await };
+    if let Some(why) = standing.guard(served).await {
+        (thread.common.notify)(Notice::Rejected { traffic, remote: remote.to_string(), error: why.into() });
     }
 }
 

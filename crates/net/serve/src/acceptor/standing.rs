@@ -2,7 +2,10 @@
 //! a revocation that is stored in the cluster does.
 
 use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
     sync::{Arc, Weak},
+    task::Poll,
     time::Duration,
 };
 
@@ -12,6 +15,7 @@ use rustls::{
     server::danger::ClientCertVerifier,
 };
 use tls::{Verifier, distrust::BARRED};
+use tokio::time::sleep;
 
 use super::Acceptor;
 
@@ -31,6 +35,13 @@ pub(crate) struct Standing {
     version: u64,
 }
 
+/// Why [`Standing::guard`] has stopped running its connection.
+enum Woken {
+    Ended,
+    Hung,
+    Due,
+}
+
 impl Standing {
     /// The first check verifies again, because the files may have changed during the handshake.
     pub(super) fn new(
@@ -41,24 +52,56 @@ impl Standing {
         Standing { acceptor, chain, member, verifier: Weak::new(), version: 0 }
     }
 
-    /// Returns the reason when the connection must end. An expired certificate is none: open connections are what
-    /// still works until it is renewed.
-    pub(crate) async fn lost(mut self) -> &'static str {
+    /// Runs a connection. Returns the reason if it must end before it has ended by itself. An expired certificate is none:
+    /// open connections are what still works until it is renewed.
+    pub(crate) async fn guard(
+        &mut self,
+        mut served: Pin<&mut impl Future<Output = ()>>,
+    ) -> Option<&'static str> {
+        let mut due = pin!(sleep(INTERVAL));
+        let mut hangs_seen = 0;
         loop {
-            tokio::time::sleep(INTERVAL).await;
-            if self.member.as_ref().is_some_and(|name| self.acceptor.removed.contains(name)) {
-                return REMOVED;
-            }
-            match self.verify_again() {
-                Some(Error::InvalidCertificate(CertificateError::Revoked)) => {
-                    return "tls: the certificate of an open connection was revoked";
+            let woken = poll_fn(|context| {
+                if self.acceptor.hangs.is_unseen(hangs_seen) {
+                    Poll::Ready(Woken::Hung)
+                } else if served.as_mut().poll(context).is_ready() {
+                    Poll::Ready(Woken::Ended)
+                } else {
+                    due.as_mut().poll(context).map(|()| Woken::Due)
                 }
-                Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-                    return "tls: the authority of an open connection is no longer trusted";
+            })
+            .await;
+            let error = match woken {
+                Woken::Ended => return None,
+                Woken::Hung => {
+                    hangs_seen = self.acceptor.hangs.wait().await;
+                    let verifier = self.acceptor.files.current().tls.users.clone();
+                    verifier.and_then(|verifier| verifier.check_distrust(&self.chain).err()).map(Error::from)
                 }
-                Some(Error::InvalidCertificate(error)) if error == BARRED => return REMOVED,
-                _ => {}
+                Woken::Due => {
+                    due.set(sleep(INTERVAL));
+                    self.verify_again()
+                }
+            };
+            if let Some(why) = self.why_lost(error) {
+                return Some(why);
             }
+        }
+    }
+
+    fn why_lost(&self, error: Option<Error>) -> Option<&'static str> {
+        if self.member.as_ref().is_some_and(|name| self.acceptor.removed.contains(name)) {
+            return Some(REMOVED);
+        }
+        match error? {
+            Error::InvalidCertificate(CertificateError::Revoked) => {
+                Some("tls: the certificate of an open connection was revoked")
+            }
+            Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+                Some("tls: the authority of an open connection is no longer trusted")
+            }
+            Error::InvalidCertificate(error) if error == BARRED => Some(REMOVED),
+            _ => None,
         }
     }
 
