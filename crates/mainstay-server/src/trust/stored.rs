@@ -26,8 +26,9 @@ const PIECE_BYTES: usize = 64 << 10;
 const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after storing has failed, as it does while the database is full.
 const STORE_PAUSE: Duration = Duration::from_secs(5);
-/// A member without a quorum serves again after this time, with the lists that it has.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// A member without a quorum serves again after this time, with the lists that it has. One with a quorum may first have to
+/// connect to the others again.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// A larger list would exceed the usual limit of a request, and stays a file.
 const STORED_BYTES_MAX: usize = 1 << 20;
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 /// A longer time without a beat is a hang. A command waits longer than this for a member before it gives that up.
 const HANG: Duration = Duration::from_secs(2);
 /// Clients are served after this time in any case, so that a chore which is stuck cannot take the member down.
-const HOLD_MAX: Duration = Duration::from_secs(5);
+const HOLD_MAX: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_millis(10);
 
 /// Tells connections that the process has hung. Without a first [`Hangs::beat`] it never does. Clones share their state.

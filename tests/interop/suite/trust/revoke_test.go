@@ -1,8 +1,11 @@
 package trust
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -143,4 +146,55 @@ func TestAJoinerLearnsThatItIsBarred(t *testing.T) {
 	s.check(os.RemoveAll(s.path("db3/data")))
 	s.spawn(db3, "--join=https://"+s.machines[0].client)
 	s.awaitLog(db3, "A successor needs a new key")
+}
+
+// TestRevocationDuringAHang has a request wait on an open connection while its certificate is revoked.
+func TestRevocationDuringAHang(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3)
+	s.found()
+	s.run("cert user ian")
+	ian, hung := s.pair("ian"), s.machines[0]
+	conn := s.connect(ian, hung)
+	s.check(hung.process.Pause())
+	s.await(func() error {
+		out, _ := s.try("cert revoke ian --timeout 3s")
+		return unless(strings.Contains(out, "the list is stored"), "%s", out)
+	})
+	_, err := conn.Write([]byte("GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"))
+	s.check(errors.Join(err, hung.process.Resume()))
+	answer, _ := io.ReadAll(conn)
+	// The answer to the first request may have come in two pieces.
+	s.check(unless(!bytes.Contains(answer, []byte("HTTP/1.1")), "the revoked key was served: %s", answer))
+	s.expect(s.pair("root"), true)
+}
+
+// TestLostMachineAndFullDatabase follows the errors until a lost machine's key is refused.
+func TestLostMachineAndFullDatabase(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3)
+	for _, m := range s.machines {
+		s.spawn(m, s.initialCluster(), "--quota-backend-bytes=1048576")
+	}
+	s.found()
+	lost := s.pair("db3")
+	s.machines[2].process.Kill()
+	for n := 0; ; n++ {
+		out, _ := s.try(fmt.Sprintf("put junk/%d %s", n, strings.Repeat("x", 100_000)))
+		if strings.Contains(out, "space exceeded") {
+			break
+		}
+		s.check(unless(n < 1000, "the database does not fill: %.200s", out))
+	}
+	s.await(func() error {
+		out, _ := s.try("member remove db3 --yes")
+		return unless(strings.Contains(out, "member remove db3 --keep-certificate"), "%s", out)
+	})
+	s.insist("member remove db3 --keep-certificate --yes --if-exists")
+	s.refused("cert revoke db3", "into the --certs-dir of db1")
+	for _, m := range s.up() {
+		s.copy(m, "ca.crl")
+	}
+	s.insist("cert sync")
+	s.expect(lost, false)
 }
