@@ -95,7 +95,7 @@ fn check(
             Some(true) => {}
             Some(false) => {
                 return Err(damaged(format!(
-                    "its keys up to revision {revision} differ from the cluster's keys; `mainstay doctor` compares the members"
+                    "its keys up to revision {revision} differ from the cluster's keys, so the members may differ from each other"
                 )));
             }
             None => hash = None,

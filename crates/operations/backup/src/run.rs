@@ -71,7 +71,7 @@ impl Settings {
         }
         Err(Error::Misused(
             "thinning out old changes needs the private key: encrypt to the file that holds the private key, or omit points=... here, \
-             and run `mainstay backup prune --to LOCATION --keep RETENTION --key-file FILE` elsewhere"
+             and prune on another machine, with this --keep and with --key-file"
                 .to_owned(),
         ))
     }

@@ -45,6 +45,10 @@ func (c *cluster) hang(choice int) {
 }
 
 func (c *cluster) fill(int) {
+	// A command cannot defragment members that share a client URL.
+	if c.sharesURL {
+		return
+	}
 	for n := 0; !c.isFull; n++ {
 		c.insist(func(ctx context.Context, k *harness.Client) error {
 			_, err := k.KV.Put(ctx, &pb.PutRequest{Key: fmt.Append(nil, "junk/", n), Value: make([]byte, 512<<10)})
@@ -181,6 +185,7 @@ func (c *cluster) loseQuorum(choice int) {
 	if !isApplied {
 		c.fault("stuck", "the recovery is refused")
 	}
+	// The survivor may not be the member whose URL all have advertised.
 	c.sharesURL = false
 	c.start(survivor)
 	c.rejoin(survivor)

@@ -287,7 +287,7 @@ impl History {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use types::ClusterId;
 
     use super::*;

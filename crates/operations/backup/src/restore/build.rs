@@ -217,10 +217,7 @@ fn leases(
         report(&format!("leases that get a TTL of one hour, because the backup lacks theirs: {count}"));
         let ids: Vec<String> = unknown.iter().take(NAMED_MAX).map(|id| format!("{id:x}")).collect();
         let more = if count > NAMED_MAX { " ..." } else { "" };
-        report(&format!(
-            "  if their holders are gone, `mainstay lease revoke ID` ends them: {}{more}",
-            ids.join(" ")
-        ));
+        report(&format!("  if their holders are gone, revoke these leases: {}{more}", ids.join(" ")));
     }
     let write = |id: &i64| {
         let lease =

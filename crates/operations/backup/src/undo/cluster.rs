@@ -191,7 +191,7 @@ async fn wait_for_time(
             return Err(Error::Missing(format!(
                 "the backup has no times between {known} and {time}, so writes from before that time could be undone, \
                  too; go back to {known} with --revision {revision}; \
-                 `mainstay history --prefix PREFIX` shows the later revisions"
+                 the history of the prefix shows the later revisions"
             )));
         }
         if !is_last || revision >= header.revision || time.since(found.time) <= NOTED_EVERY {
