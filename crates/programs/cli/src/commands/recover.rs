@@ -2,8 +2,8 @@
 
 mod first;
 mod judge;
-mod rivals;
 mod lacks;
+mod rivals;
 mod source;
 mod steps;
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use advice::{Advice, advice, mainstay};
-use client::Client;
+use client::{Client, Reason};
 use doctor::{
     Authorities, Seen,
     trust::{Mark, TrustReport},
@@ -15,7 +15,7 @@ use survey::{Answer, pages};
 
 use crate::{
     change::Goal,
-    fail::Done,
+    fail::{Done, Failed},
     output::{eprint_text, quoted},
 };
 
@@ -57,8 +57,22 @@ pub(super) async fn mark(
     if !is_shared {
         mark.0.push((member.id, time));
     }
-    put(client, &member.name, mark.encode().into()).await?;
+    put(client, &member.name, mark.encode().into()).await.map_err(|failed| {
+        if failed.reason == Some(Reason::NoSpace) { without_room(&member.name) } else { failed }
+    })?;
     Ok(Some(Marked { name: member.name.clone(), time, earlier, is_shared }))
+}
+
+/// A removal and a revocation list that is copied need no room in the database.
+fn without_room(name: &str) -> Failed {
+    let name = quoted(name);
+    Failed::new("not done: the database is full, so the member's certificates cannot be barred").next(
+        advice!(
+            "`{}`, and then `{}`, which says where to copy its list",
+            mainstay!("member remove {name} --keep-certificate"),
+            mainstay!("cert revoke {name}")
+        ),
+    )
 }
 
 impl Marked {

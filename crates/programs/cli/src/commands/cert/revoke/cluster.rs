@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use advice::{advice, mainstay};
-use client::Client;
+use client::{Client, Reason};
 use config::certs_dir::MEMBERS;
 use doctor::trust::{Der, TrustReport};
 use proto::etcdserverpb as pb;
 use tls::{
     der::{common_name, names},
-    issued::key_id,
+    issued::{fingerprint, key_id},
     revocation::{Entries, List, is_name_entry, revokes},
 };
 use usertext::escape::shell_path;
@@ -122,15 +122,35 @@ impl<'a> Cluster<'a> {
             return;
         }
         let sync = advice!("`{}`", mainstay!("cert sync"));
-        let copy = format!("copy {} to", shell_path(&folder.revocations()));
-        if let Err(failed) = self.stored.replace(&self.client, list).await {
-            let what = format!("the list is not stored in the cluster: {}", failed.what);
-            return goal.stopped(failed.about(what), advice!("{}, or {copy} each member", &sync));
-        }
+        let file = shell_path(&folder.revocations()).to_string();
+        let copy = format!("copy {file} to");
+        let is_full = match self.stored.replace(&self.client, list).await {
+            Ok(()) => false,
+            // Members also take the list from a file, keep it, and store it when there is room.
+            Err(failed) if failed.reason == Some(Reason::NoSpace) => true,
+            Err(failed) => {
+                let what = format!("the list is not stored in the cluster: {}", failed.what);
+                return goal.stopped(failed.about(what), advice!("{}, or {copy} each member", &sync));
+            }
+        };
+        let without_room = |name: &str, goal: &mut Goal| {
+            goal.left(
+                format!(
+                    "the database is full, so the list is not stored, and {name} is not known to have it"
+                ),
+                advice!("copy {file} into the --certs-dir of {name}; {} checks again", &sync),
+            );
+        };
         let deadline = Instant::now() + context.timeout();
-        let is_behind = |report: &TrustReport| trusts(report, &list.key) && !report.lists.contains(&list.id);
+        // Each run signs a new list, so a member with a copy of an earlier one is known only by its entries.
+        let hash = fingerprint(&Vec::from_iter(list.entries.iter().cloned()).join(&0));
+        let has_copy =
+            |report: &TrustReport| is_full && report.ports.iter().all(|port| port.revoked_hash == hash);
+        let is_behind = |report: &TrustReport| {
+            trusts(report, &list.key) && !report.lists.contains(&list.id) && !has_copy(report)
+        };
         for member in &mut self.members {
-            while member.report().is_some_and(is_behind) {
+            while !is_full && member.report().is_some_and(is_behind) {
                 tokio::time::sleep(RETRY).await;
                 member.ask_again().await;
                 if Instant::now() > deadline {
@@ -143,6 +163,8 @@ impl<'a> Cluster<'a> {
                     format!("{name} does not trust the authority that has signed the list"),
                     advice!("copy ca.crt to {name}, then {}", &sync),
                 ),
+                Answer::Report(report) if is_full && is_behind(report) => without_room(&name, goal),
+                Answer::Silent(_) if is_full => without_room(&name, goal),
                 Answer::Report(report) if is_behind(report) => goal.left(
                     format!("{name} has not applied the list, and still accepts these certificates"),
                     advice!("{copy} {name} if it is cut off from the others; {} checks again", &sync),
