@@ -14,14 +14,8 @@ const TYPED: [&str; 4] =
     ["programs/cli/src", "operations", "mainstay-server/src/findings", "server/webpage/assets"];
 
 /// Parts of those that still have some.
-const UNCONVERTED: [&str; 6] = [
-    "commands/backup/restore",
-    "commands/backup/undo/",
-    "commands/migrate",
-    "commands/recover/steps",
-    "commands/transfer",
-    "operations/backup/",
-];
+const UNCONVERTED: [&str; 4] =
+    ["commands/backup/undo/", "commands/migrate", "commands/transfer", "operations/backup/src/undo"];
 
 /// Texts that mention a command without asking the user to run it: the command, and the words after it.
 const MENTIONS: &[&str] = &[
@@ -39,7 +33,6 @@ const NO_COMMANDS: &[&str] = &[
     "etcdctl version: ",
     "etcdutl version: ",
     "etcdctl or etcdutl",
-    "mainstay server{name}",
     "mainstay g\"",
     "mainstay encryption {command}` was interrupted",
     // The name of a certificate authority.

@@ -99,7 +99,10 @@ pub(crate) async fn plan(context: Context) -> Done {
         for line in chosen.map_or_else(Vec::new, |chosen| differences(&left, chosen, key.as_ref())) {
             output::say(context.suggest(advice!("\n{}\n", line)))?;
         }
-        output::say(format!("\n{}", steps::text(&verdict, &left, &live, &encryption::key_flags(&context))))?;
+        output::say(format!(
+            "\n{}",
+            steps::text(&verdict, &left, &live, &encryption::key_flags(&context), &context.cluster)
+        ))?;
     }
     Ok(())
 }

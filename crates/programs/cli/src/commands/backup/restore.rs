@@ -2,6 +2,7 @@
 
 mod amended;
 
+use advice::{Cluster, local, mainstay};
 use backup::{Access, Amendment, Restore, Restored};
 use cmdline::typed;
 use serde_json::json;
@@ -30,9 +31,9 @@ fn for_others(from: &str, access: Access, key_file: &str, plan: &str, cluster: &
     let instance = if access.instance_credentials { " --instance-credentials" } else { "" };
     let from = quoted(from);
     let cluster = quoted(cluster);
-    format!(
-        "mainstay restore --from {from}{instance}{key} --plan {plan} --initial-cluster {cluster} --name NAME --data-dir DIRECTORY"
-    )
+    // It runs on other machines, and needs no cluster.
+    mainstay!("restore --from {from}{instance}{key} --plan {plan} --initial-cluster {cluster} --name NAME --data-dir DIRECTORY")
+        .render(&Cluster::default())
 }
 
 pub(crate) async fn run(context: Context) -> Done {
@@ -75,7 +76,7 @@ pub(crate) async fn run(context: Context) -> Done {
         revoked_after: cluster.contains("https://").then(|| amended::end_of_revocations(later).to_owned()),
         has_later_users: restored.has_later_users,
     }
-    .print();
+    .print(&context);
     output::eprint_text(&amended::doubts(amendment));
     let time = restored.time.map(|time| time.to_string());
     let row = Row::new(
@@ -103,12 +104,13 @@ pub(crate) async fn run(context: Context) -> Done {
     plain.push_str(&amended::text(amendment));
     let wal_dir = &restore.member.wal_dir;
     let wal_flag = if wal_dir.is_empty() { String::new() } else { format!(" --wal-dir {}", quoted(wal_dir)) };
-    plain.push_str(&format!(
-        "start it:  mainstay server --name {} --data-dir {}{wal_flag}{certs_flag}{} ...\n",
+    let start = local!(
+        "server --name {} --data-dir {}{wal_flag}{certs_flag}{} ...",
         quoted(&name),
         quoted(&restore.member.data_dir),
         encryption::key_flags(&context)
-    ));
+    );
+    plain.push_str(&format!("start it:  {start}\n"));
     if let Some(plan) = &restored.plan_id {
         let command = for_others(&text(flag::FROM), access(&context), &text(flag::KEY_FILE), plan, &cluster);
         plain.push_str(

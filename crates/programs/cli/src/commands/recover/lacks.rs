@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use advice::{Advice, advice, mainstay};
 use backup::{Access, Archive, Beyond, Survived, Target};
 use etcdutl::Survivor;
 use tokio::{sync::oneshot, time::timeout};
@@ -27,7 +28,7 @@ pub(super) async fn report(context: &Context, survivor: &Survivor) {
     let mut urls =
         survivor.members.iter().flat_map(|member| member.peer_urls.iter().chain(&member.client_urls));
     let mut doubts = Doubts {
-        newer: Vec::from_iter(steps::damage_warning(survivor)),
+        newer: Vec::from_iter(steps::damage_warning(survivor).map(Advice::from)),
         leased: Some((survivor.claims, format!("and nothing is known after revision {}", survivor.revision))),
         revoked_after: urls.any(is_secure).then(|| format!("the last write of {name}")),
         has_later_users: false,
@@ -47,11 +48,11 @@ pub(super) async fn report(context: &Context, survivor: &Survivor) {
         }
     }
     for (location, beyond) in &compared {
-        let restore = format!("`mainstay restore --from {} --data-dir DIRECTORY`", quoted(location));
-        let newer = |what: String| {
-            format!(
+        let newer = |what: &str| {
+            advice!(
                 "the backup at {location} is newer than {name}: it has {what}, which this recovery loses. To keep that, \
-                 restore the backup instead: {restore}"
+                 restore the backup instead: `{}`",
+                mainstay!("restore --from {} --data-dir DIRECTORY", quoted(location))
             )
         };
         match *beyond {
@@ -60,22 +61,21 @@ pub(super) async fn report(context: &Context, survivor: &Survivor) {
             )),
             Beyond::Writes(last, time) => {
                 let until = time.map(|time| format!(", until {time}")).unwrap_or_default();
-                doubts.newer.push(newer(format!("revisions {} to {last}{until}", survivor.revision + 1)));
+                doubts.newer.push(newer(&format!("revisions {} to {last}{until}", survivor.revision + 1)));
             }
-            Beyond::Users => {
-                doubts.newer.push(newer("a later change of users, roles or permissions".to_owned()))
-            }
-            Beyond::Successor => doubts.newer.push(newer("the writes of a later cluster".to_owned())),
+            Beyond::Users => doubts.newer.push(newer("a later change of users, roles or permissions")),
+            Beyond::Successor => doubts.newer.push(newer("the writes of a later cluster")),
             Beyond::Unrelated => failures.push(format!("{location}: it holds no backup of this cluster")),
         }
     }
     if compared.iter().all(|(_, beyond)| *beyond == Beyond::Unrelated) || !failures.is_empty() {
         let why = if failures.is_empty() { "its data names none".to_owned() } else { failures.join("; ") };
-        output::eprint_text(&format!(
-            "Not checked: whether a backup is newer than {name}: {why}. `mainstay backup show --from BACKUP` has its last revision\n"
+        context.tell(advice!(
+            "Not checked: whether a backup is newer than {name}: {why}. `{}` has its last revision\n",
+            mainstay!("backup show --from BACKUP")
         ));
     }
-    doubts.print();
+    doubts.print(context);
 }
 
 /// Returns the location in the form of `--from`, too.

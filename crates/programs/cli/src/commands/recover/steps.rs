@@ -1,5 +1,6 @@
 //! Prints the plan, with the commands for each machine.
 
+use advice::{Cluster, local, mainstay};
 use etcdutl::{Peer, Survivor};
 
 use super::{
@@ -9,7 +10,13 @@ use super::{
 use crate::output::{count, quoted};
 
 /// The plan as text. `key_flags` are the encryption key flags that the user passed.
-pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flags: &str) -> String {
+pub(super) fn text(
+    verdict: &Verdict,
+    left: &[Survivor],
+    live: &[Live],
+    key_flags: &str,
+    cluster: &Cluster,
+) -> String {
     let (all, present) = voters(left, live);
     let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let verb = if present.len() == 1 { "is" } else { "are" };
@@ -20,9 +27,10 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
         ),
         Verdict::Stop => format!(
             "{here}, but a quorum needs {}. The logs of running members cannot be compared: stop them, and run this command with\n\
-             their data directories. On another machine, `mainstay recover plan DIRECTORY -o json > m2.json` prints what this\n\
+             their data directories. On another machine, `{}` prints what this\n\
              command needs to know; copy the file here, and pass it instead of the directory.\n",
-            all.len() / 2 + 1
+            all.len() / 2 + 1,
+            mainstay!("recover plan DIRECTORY -o json > m2.json").render(cluster)
         ),
         Verdict::Renew { chosen } => {
             let best = &left[*chosen];
@@ -36,14 +44,17 @@ pub(super) fn text(verdict: &Verdict, left: &[Survivor], live: &[Live], key_flag
                 text.push_str(&format!(" The files still give every write that {name} had."));
             }
             text.push_str("\n\n");
-            text.push_str(&format!(
-                "On the machine of {}, as the user that runs the member, and with no member running on {}:\n\n  mainstay recover apply {}{}{} --state {}\n\n{}",
-                label(&best.name, &best.id),
-                best.data_dir,
+            let apply = mainstay!(
+                "recover apply {}{}{} --state {}",
                 quoted(&best.data_dir),
                 wal_flag(best),
                 key_flags_of(best, key_flags),
-                best.state,
+                best.state
+            );
+            text.push_str(&format!(
+                "On the machine of {name}, as the user that runs the member, and with no member running on {}:\n\n  {}\n\n{}",
+                best.data_dir,
+                apply.render(cluster),
                 after_apply(best, key_flags)
             ));
             text
@@ -161,8 +172,8 @@ fn wal_flag(survivor: &Survivor) -> String {
 /// The command that starts a member at its old addresses.
 fn start(member: &Peer, data_dir: &str) -> String {
     let name =
-        if member.name.is_empty() { String::new() } else { format!(" --name {}", quoted(&member.name)) };
-    let mut command = format!("mainstay server{name} --data-dir {}", quoted(data_dir));
+        if member.name.is_empty() { String::new() } else { format!("--name {} ", quoted(&member.name)) };
+    let mut command = local!("server {name}--data-dir {}", quoted(data_dir));
     let urls = [
         (&member.peer_urls, "--listen-peer-urls", "--initial-advertise-peer-urls"),
         (&member.client_urls, "--listen-client-urls", "--advertise-client-urls"),
@@ -194,7 +205,7 @@ mod tests {
         let mut left = [survivor(1, (5, 20)), survivor(2, (4, 30))];
         left[0].state = "5-20-abc".into();
         left[0].members[3].client_urls = vec!["https://db4.example:2379".into()];
-        let text = text(&Verdict::Renew { chosen: 0 }, &left, &[], "");
+        let text = text(&Verdict::Renew { chosen: 0 }, &left, &[], "", &Cluster::default());
         for part in [
             "2 of 5 voting members are left, but a quorum needs 3. m1 has the newest data of those that are left.",
             "m2 has entries of the log that m1 lacks (27);",
