@@ -64,6 +64,10 @@ func TestDrawn(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			s := draw(uint64(seed))
+			if os.Getenv("ONCALL_CASES") == "" {
+				// Whole cases wait for minutes.
+				s.steps = s.steps[:4]
+			}
 			check, log := play(t, s)
 			if check == "" {
 				return
