@@ -13,9 +13,6 @@ const PROGRAMS: [&str; 3] = ["mainstay ", "etcdctl ", "etcdutl "];
 const TYPED: [&str; 4] =
     ["programs/cli/src", "operations", "mainstay-server/src/findings", "server/webpage/assets"];
 
-/// Parts of those that still have some.
-const UNCONVERTED: [&str; 3] = ["commands/backup/restore", "commands/recover/steps", "operations/backup/"];
-
 /// Texts that mention a command without asking the user to run it: the command, and the words after it.
 const MENTIONS: &[&str] = &[
     "mainstay recover apply` was interrupted",
@@ -32,7 +29,6 @@ const NO_COMMANDS: &[&str] = &[
     "etcdctl version: ",
     "etcdutl version: ",
     "etcdctl or etcdutl",
-    "mainstay server{name}",
     "mainstay g\"",
     "mainstay encryption {command}` was interrupted",
     // The help of a metric.
@@ -89,7 +85,6 @@ fn commands_are_printed_only_through_their_type() {
     files.retain(|file| {
         !file.iter().any(|part| ["tree", "tree.rs", "index.html", "text.js"].iter().any(|name| part == *name))
     });
-    files.retain(|file| !UNCONVERTED.iter().any(|part| file.to_string_lossy().contains(part)));
     let mut found = Vec::new();
     for file in files {
         let text = messages(&fs::read_to_string(&file).expect("a source file"));

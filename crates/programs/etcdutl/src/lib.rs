@@ -37,4 +37,4 @@ pub use cli::{check_words, database_problems, migrate_check, repair, run, run_bb
 pub use data_dir::{Conversion, convert, plaintext_files, stored_status};
 pub use report::{release_for_users, version_warning};
 pub use snapshots::{Code, Failure};
-pub use survivor::{Peer, Renewal, Survivor, are_alike};
+pub use survivor::{Backups, Peer, Renewal, Survivor, are_alike};
