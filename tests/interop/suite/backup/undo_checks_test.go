@@ -64,7 +64,7 @@ func object(kind, name, more string) string {
 }
 
 // raiseCommand finds the cure in a refusal.
-var raiseCommand = regexp.MustCompile(`as root: mainstay (quota set .*)`)
+var raiseCommand = regexp.MustCompile(`as root: mainstay --endpoints=\S+(?: --\S+)* (quota set .*)`)
 
 // TestUndoNeedsRoomUnderLimits undoes a mistake that is larger than half of a tenant's limit.
 func TestUndoNeedsRoomUnderLimits(t *testing.T) {
