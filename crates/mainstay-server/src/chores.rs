@@ -1,5 +1,4 @@
 //! What a member does in the background for its own data.
 
 pub(crate) mod corruption;
-pub(crate) mod housekeeping;
 pub(crate) mod maintenance;

@@ -1,11 +1,8 @@
-//! Turns the settings into the configuration of the member and its servers.
+//! Single settings that need files, limits or checks before they can be used.
 
 pub(crate) mod features;
 pub(crate) mod memory;
-pub(crate) mod network;
-pub(crate) mod plan;
 pub(crate) mod root_login;
 pub(crate) mod self_signed;
 pub(crate) mod spelling;
 pub(crate) mod tokens;
-pub(crate) mod trial;

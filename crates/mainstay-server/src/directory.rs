@@ -46,7 +46,7 @@ fn unknown_entries(config: &Config) -> Vec<UnknownEntry> {
             || name.contains(".lost-")
             || name.starts_with(node::replace::NOTE)
             || name == join::NOTE
-            || name.starts_with(crate::configure::trial::FILE_PREFIX)
+            || name.starts_with(crate::plan::trial::FILE_PREFIX)
     };
     let of_log =
         |name: &String| name.ends_with(".wal") || name.ends_with(".tmp") || name.starts_with("lost-");

@@ -3,7 +3,6 @@
 pub(crate) mod builder;
 pub(crate) mod error;
 pub(crate) mod member;
-pub(crate) mod pause;
 pub(crate) mod port;
 pub(crate) mod temporary;
 pub(crate) mod test_cluster;

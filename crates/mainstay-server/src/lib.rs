@@ -27,7 +27,7 @@
 // - **a member whose log is lost for good** (`--replace-lost-member`): `node::replace` decides the next step and
 //   records it on disk; `membership::replace` asks the other members to carry it out. Then the member starts
 //   again as a learner, like any new member.
-// - **an empty or old directory beside a cluster with data**: `membership::founding` queries the members named
+// - **an empty or old directory beside a cluster with data**: `lifecycle::founding` queries the members named
 //   in the flags, and `node::boot::founding` evaluates their answers. A restored or recovered cluster records the
 //   old member ids as removed, and tells an old member so when it connects; `membership::lookout` then stops
 //   the old member.
@@ -50,7 +50,11 @@ mod findings;
 mod lifecycle;
 mod membership;
 mod pages;
+mod plan;
+mod serving;
+mod setup;
 mod storage;
+mod support;
 mod trust;
 
 pub use embed::{
@@ -64,23 +68,20 @@ pub use embed::{
 #[doc(hidden)]
 pub mod program {
     pub use crate::{
-        chores::maintenance::maintain_own_store,
         configure::{memory::limit as memory_limit, self_signed::for_proxy as certificate_for_proxy},
-        embed::{builder::reason, temporary::new_dir},
+        embed::temporary::new_dir,
         lifecycle::{
-            causes::text_of,
-            dry_start::check_settings,
             life::{Host, Prepared},
-            running::Running,
+            running::{Running, maintain_own_store},
             starting::log_notices,
             stop::Stop,
         },
+        plan::dry_start::check_settings,
+        support::causes::{reason, text_of},
     };
 
     /// For `mainstay trial`.
     pub mod trial {
-        pub use crate::configure::trial::{
-            RECORD, check_addable, client_tls, own_address, restrain, set_members,
-        };
+        pub use crate::plan::trial::{RECORD, check_addable, client_tls, own_address, restrain, set_members};
     }
 }

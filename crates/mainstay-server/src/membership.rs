@@ -3,7 +3,6 @@
 #[cfg(feature = "discovery")]
 pub(crate) mod discover;
 pub(crate) mod donor;
-pub(crate) mod founding;
 pub(crate) mod join;
 pub(crate) mod lookout;
 pub(crate) mod others;

@@ -1,6 +1,4 @@
-//! What a member reports over HTTP, apart from its findings.
+//! The pages that say where a member runs, and why it does not serve yet.
 
 pub(crate) mod placement;
-pub(crate) mod scrape;
-pub(crate) mod site;
 pub(crate) mod startup_pages;

@@ -3,7 +3,6 @@
 //! exist, or writes marker files without user data, may use the unencrypted `Disk`.
 
 pub(crate) mod encryption;
-pub(crate) mod waiting;
 
 use std::{
     sync::Arc,

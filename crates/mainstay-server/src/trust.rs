@@ -29,7 +29,7 @@ use tls::{Loaded, distrust::Distrust, issued, watched::HUNG_AFTER};
 use ui::Site;
 
 use self::{clients::Clients, stored::Follower};
-use crate::{chores::housekeeping::Housekeeping, pages::placement::page};
+use crate::{pages::placement::page, support::housekeeping::Housekeeping};
 
 /// The time between two looks at the keys, and at what must be saved.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -22,7 +22,7 @@ use telemetry::log;
 use tokio::time::{MissedTickBehavior, interval_at};
 use types::MemberId;
 
-use crate::chores::housekeeping::Housekeeping;
+use crate::support::housekeeping::Housekeeping;
 
 /// The enabled checks.
 #[derive(Clone, Copy, Debug, Default)]

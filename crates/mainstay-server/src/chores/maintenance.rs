@@ -15,7 +15,7 @@ use std::{
 };
 
 use config::{AutoCompaction, Settings};
-use node::{Caller, Port, Summary};
+use node::{Caller, Port, RunningMember, Summary};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use telemetry::log;
 use types::MemberId;
@@ -24,7 +24,7 @@ use self::{
     rules::{Compactor, Defragmenter, Room, Size},
     sizes::Others,
 };
-use crate::{lifecycle::running::Running, membership::peers};
+use crate::{membership::peers, support::housekeeping::Housekeeping};
 
 /// Interval between checks of the database and the alarms.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -56,39 +56,52 @@ struct Waiting {
 ///
 /// # Errors
 /// Fails if a thread cannot be started.
-pub(crate) fn start(running: &Running, settings: &Settings) -> io::Result<()> {
+pub(crate) fn start(
+    member: &RunningMember,
+    housekeeping: &Housekeeping,
+    questions: Option<peer::Questions>,
+    settings: &Settings,
+) -> io::Result<()> {
     if !settings.compaction.auto_maintenance {
         return Ok(());
     }
-    let others =
-        running.questions.clone().map(|questions| Others::new(questions, peers::client_tls(settings)));
+    let others = questions.map(|questions| Others::new(questions, peers::client_tls(settings)));
     log!(Info, "enabled automatic maintenance");
-    spawn(running, others, settings.limits.request_bytes_max, remedy(settings.compaction.auto), false)
+    spawn(
+        member,
+        housekeeping,
+        others,
+        settings.limits.request_bytes_max,
+        remedy(settings.compaction.auto),
+        false,
+    )
 }
 
-/// Starts the maintenance of the API server's store, which has no operator and no other clients. With `compacts`,
-/// history is given up before writes are refused.
-///
-/// # Errors
-/// Fails if a thread cannot be started.
-pub fn maintain_own_store(running: &Running, request_bytes_max: u64, compacts: bool) -> io::Result<()> {
+/// See [`crate::program::maintain_own_store`].
+pub(crate) fn start_alone(
+    member: &RunningMember,
+    housekeeping: &Housekeeping,
+    request_bytes_max: u64,
+    compacts: bool,
+) -> io::Result<()> {
     let remedy = if compacts {
         "delete objects, or restart with a higher --quota-backend-bytes"
     } else {
         "restart without --etcd-compaction-interval=0, or with a higher --quota-backend-bytes"
     };
-    spawn(running, None, request_bytes_max, remedy, compacts)
+    spawn(member, housekeeping, None, request_bytes_max, remedy, compacts)
 }
 
 fn spawn(
-    running: &Running,
+    member: &RunningMember,
+    housekeeping: &Housekeeping,
     others: Option<Others>,
     request_bytes_max: u64,
     remedy: &'static str,
     compacts: bool,
 ) -> io::Result<()> {
-    let summary = running.member.handle().summary();
-    running.housekeeping.spawn(async move |port| {
+    let summary = member.handle().summary();
+    housekeeping.spawn(async move |port| {
         Maintainer { port, summary, others, request_bytes_max, remedy, compacts }.run().await;
     })
 }

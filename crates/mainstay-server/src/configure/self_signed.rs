@@ -45,7 +45,7 @@ pub fn for_proxy(dir: &Path, address: &str, years: u32) -> Result<(PathBuf, Path
     let url = Url::parse(&format!("https://{address}")).map_err(|error| error.to_string())?;
     let mut tls = Tls { auto: true, ..Tls::default() };
     make_for(&mut tls, "proxy", dir, &[&url], years)
-        .map_err(|error| crate::lifecycle::causes::text_of(&error))?;
+        .map_err(|error| crate::support::causes::text_of(&error))?;
     tls.cert.zip(tls.key).ok_or_else(|| "no certificate was created".to_owned())
 }
 

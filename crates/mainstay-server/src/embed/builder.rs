@@ -5,10 +5,10 @@ mod setters;
 
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
-use config::{Command, LoadError, Notice, Settings, Sources};
+use config::{Command, LoadError, Settings, Sources};
 use telemetry::{log, scope::Sink};
 
-use crate::{Error, configure::features, embed::port::Port, lifecycle::setup::Embedded};
+use crate::{Error, configure::features, embed::port::Port, setup::Embedded, support::causes::reason};
 
 /// Much shorter than the binary's timeout. A client often runs on the same thread that waits for the stop, and then
 /// cannot confirm that it has no more calls.
@@ -168,16 +168,6 @@ impl Config {
             Err(error) => Err(Error::Config(error.to_string())),
         }
     }
-}
-
-/// The reason for a refusal, taken from the last notice that has an error.
-pub fn reason(notices: &[Notice]) -> String {
-    let error = |notice: &Notice| {
-        let (_, text) = notice.fields.iter().find(|(name, _)| *name == "error")?;
-        text.as_str().map(str::to_owned)
-    };
-    let last = notices.last().map(|notice| notice.message.clone());
-    notices.iter().rev().find_map(error).or(last).unwrap_or_default()
 }
 
 impl fmt::Debug for Config {

@@ -20,6 +20,6 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn failed(error: impl Into<anyhow::Error>) -> Error {
-        Error::Failed(crate::lifecycle::causes::text_of(&error.into()))
+        Error::Failed(crate::support::causes::text_of(&error.into()))
     }
 }

@@ -12,10 +12,7 @@ use telemetry::scope::{self, Scope};
 
 use crate::{
     Config, Error,
-    embed::{
-        pause::{Paused, Threads},
-        port::Port,
-    },
+    embed::port::Port,
     lifecycle::{
         life::{Host, Prepared},
         running::Running,
@@ -23,6 +20,7 @@ use crate::{
         stop::Stop,
     },
     membership::peers,
+    support::pause::{Paused, Threads},
 };
 
 /// A running member. Dropping it stops the member like [`Member::stop`].

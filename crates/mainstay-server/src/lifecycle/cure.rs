@@ -9,7 +9,7 @@ use config::Settings;
 use node::BootError;
 use usertext::escape::{shell_path, shell_word};
 
-use crate::{lifecycle::causes, membership::replace};
+use crate::{membership::replace, support::causes};
 
 const ALONE: &str = "If this is the only member, or the others are lost for good";
 

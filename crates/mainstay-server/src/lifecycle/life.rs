@@ -9,24 +9,24 @@ use telemetry::log;
 use crate::{
     backups::{self, Backup},
     chores::maintenance,
-    configure::{
-        plan::{self, Plan},
-        self_signed,
-    },
+    configure::self_signed,
     directory,
     lifecycle::{
-        causes, cure,
+        cure,
+        founding::{self, Confirmed, Doubt},
+        key_wait::KeyWait,
         running::Running,
-        setup::{Embedded, Setup},
         starting,
         stop::Stop,
     },
     membership::{
-        founding::{self, Confirmed, Doubt},
         join,
         replace::{self, Promotion, Replaced},
     },
-    storage::{Storage, waiting::KeyWait},
+    plan::{self, Plan},
+    setup::{Embedded, Setup},
+    storage::Storage,
+    support::causes,
 };
 
 /// Maximum number of restarts within a process because of a damaged database.
@@ -81,7 +81,7 @@ impl Prepared {
     /// Also fails if its database is damaged, which a repair would hide.
     pub fn run_trial(mut self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
         self.embedded.is_trial = true;
-        crate::configure::trial::restrain_plan(&mut self.plan);
+        crate::plan::trial::restrain_plan(&mut self.plan);
         self.run(stop, host)
     }
 
@@ -92,7 +92,7 @@ impl Prepared {
     pub fn run(self, stop: &Stop, host: &mut dyn Host) -> Result<bool> {
         let Prepared { mut settings, command_line, mut plan, backup, mut held, embedded } = self;
         if !embedded.is_trial {
-            crate::configure::trial::check_not_a_trial(&settings)?;
+            crate::plan::trial::check_not_a_trial(&settings)?;
         }
         let Some(storage) = open_storage(&plan, &settings, stop)? else { return Ok(true) };
         let known = backup.as_ref().map(backups::Plan::known);
@@ -104,7 +104,7 @@ impl Prepared {
             backup: known,
             ignored,
             shared,
-            next_start: crate::findings::NextStart::of(&settings, super::dry_start::check_settings),
+            next_start: crate::findings::NextStart::of(&settings, plan::dry_start::check_settings),
             embedded,
         };
         let mut repairs = 0;
@@ -190,7 +190,7 @@ impl Helpers {
             join::ignored::check(node, settings, summary.member_id, &running.ignored_join)?;
         }
         let backup = backup.map(|plan| Backup::start(plan, running.member.handle())).transpose()?;
-        maintenance::start(running, settings)?;
+        maintenance::start(&running.member, &running.housekeeping, running.questions.clone(), settings)?;
         Ok(Helpers { promotion, backup })
     }
 }

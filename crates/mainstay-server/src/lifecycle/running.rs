@@ -12,22 +12,18 @@ use anyhow::{Result, bail};
 
 use crate::{
     backups::{self, Backup, Known},
-    chores::housekeeping::Housekeeping,
-    configure::{
-        network::Network,
-        plan::{self, Plan},
-    },
-    embed::{builder, pause::Threads},
-    lifecycle::{
-        setup::{Embedded, Setup},
-        stop::Stop,
-    },
+    chores::maintenance,
+    lifecycle::stop::Stop,
     membership::{
         lookout::{Lookout, Phase},
         peer_port::Exposure,
         replace,
     },
+    plan::{self, Plan},
+    serving::network::Network,
+    setup::{Embedded, Setup},
     storage::{Storage, encryption::KeyThread},
+    support::{causes::reason, housekeeping::Housekeeping, pause::Threads},
 };
 
 /// A running server.
@@ -54,6 +50,15 @@ pub struct Running {
     exposure: Arc<Exposure>,
     /// Only for [`Running::alone_with`]. Other members keep their backup across restarts.
     backup: Option<Backup>,
+}
+
+/// Starts the maintenance of the API server's store, which has no operator and no other clients. With `compacts`,
+/// history is given up before writes are refused.
+///
+/// # Errors
+/// Fails if a thread cannot be started.
+pub fn maintain_own_store(running: &Running, request_bytes_max: u64, compacts: bool) -> std::io::Result<()> {
+    maintenance::start_alone(&running.member, &running.housekeeping, request_bytes_max, compacts)
 }
 
 impl Running {
@@ -87,7 +92,7 @@ impl Running {
         let settings = match config::load(&sources) {
             Ok(config::Command::Start(settings)) => settings,
             Ok(config::Command::Help | config::Command::Version) => bail!("these flags start no store"),
-            Err(config::LoadError::Logged { notices, .. }) => bail!("{}", builder::reason(&notices)),
+            Err(config::LoadError::Logged { notices, .. }) => bail!("{}", reason(&notices)),
             Err(error) => return Err(error.into()),
         };
         let backup = backups::plan(&settings)?;

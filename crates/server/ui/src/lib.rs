@@ -15,7 +15,7 @@
 //!
 //! # Paths
 //!
-//! - **the web interface**: `ui::Site` provides files and metrics, and `mainstay_server::pages::site` mounts it. Its API
+//! - **the web interface**: `ui::Site` provides files and metrics, and `mainstay_server::serving::site` mounts it. Its API
 //!   calls go through `rpc`'s JSON gateway, with the permissions of the person who uses it.
 
 mod busy;

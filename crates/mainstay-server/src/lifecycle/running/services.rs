@@ -9,14 +9,17 @@ use serve::Routes;
 use ui::{Names, Site};
 
 use crate::{
-    configure::network::{Network, rpc_config},
     findings::Findings,
-    lifecycle::setup::Setup,
     membership::{
         peer_port::{self, Exposure},
         peers,
     },
-    pages::{placement::Reporter, site},
+    pages::placement::Reporter,
+    serving::{
+        network::{Network, rpc_config},
+        site,
+    },
+    setup::Setup,
     storage::encryption,
     trust::Trust,
 };

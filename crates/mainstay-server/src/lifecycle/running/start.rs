@@ -13,25 +13,24 @@ use telemetry::span::Tracer;
 
 use super::{Running, services::Services};
 use crate::{
-    chores::{corruption, housekeeping::Housekeeping},
-    configure::{
-        network::{announce, serve},
-        plan::Plan,
-    },
-    embed::pause::Threads,
+    chores::corruption,
     findings::{self, Certificates, Findings},
-    lifecycle::{
-        setup::Setup,
-        stop::{Stop, WATCH_INTERVAL},
-    },
+    lifecycle::stop::{Stop, WATCH_INTERVAL},
     membership::{
         lookout::{Lookout, Phase},
         peer_port::Exposure,
         peers::{self, PeerPlan, ToLeader},
         replace,
     },
-    pages::{placement, site, startup_pages},
+    pages::{placement, startup_pages},
+    plan::Plan,
+    serving::{
+        network::{announce, serve},
+        site,
+    },
+    setup::Setup,
     storage::encryption,
+    support::{housekeeping::Housekeeping, pause::Threads},
     trust::Trust,
 };
 

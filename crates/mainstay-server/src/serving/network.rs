@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use serve::Routes;
 use telemetry::log;
 
-use crate::{embed::pause::Threads, findings::Findings, pages::scrape::Scraper};
+use crate::{findings::Findings, serving::scrape::Scraper, support::pause::Threads};
 
 /// The flags of backups that take no value.
 const BACKUP_SWITCHES: [&str; 2] = ["backup-compress", "backup-instance-credentials"];

@@ -19,11 +19,12 @@ use telemetry::log;
 use vfs::RealDisk;
 
 use crate::{
-    configure::{plan, spelling},
+    configure::spelling,
     membership::{
         peer_port,
         peers::{self, LOOK_AROUND},
     },
+    plan,
 };
 
 /// Pause between two rounds of requests.

@@ -11,8 +11,8 @@ use proto::etcdserverpb as pb;
 
 use crate::{
     chores::corruption::Checks,
-    configure::plan,
     membership::{join, others, peers},
+    plan,
 };
 
 /// The file that marks the data directory of a trial.

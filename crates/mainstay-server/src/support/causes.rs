@@ -1,5 +1,17 @@
 //! The text of an error with its causes.
 
+use config::Notice;
+
+/// The reason for a refusal, taken from the last notice that has an error.
+pub fn reason(notices: &[Notice]) -> String {
+    let error = |notice: &Notice| {
+        let (_, text) = notice.fields.iter().find(|(name, _)| *name == "error")?;
+        text.as_str().map(str::to_owned)
+    };
+    let last = notices.last().map(|notice| notice.message.clone());
+    notices.iter().rev().find_map(error).or(last).unwrap_or_default()
+}
+
 /// The text of an error with the texts of its causes. Many errors already contain the text of their cause,
 /// which is then not repeated.
 pub fn text_of(error: &anyhow::Error) -> String {

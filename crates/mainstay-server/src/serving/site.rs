@@ -12,7 +12,7 @@ use serde_json::json;
 use types::MemberId;
 use ui::{Asked, MethodTotals, Names, Site, Sources};
 
-use crate::{findings::Findings, lifecycle::setup::Setup, pages::placement::Reporter, storage::encryption};
+use crate::{findings::Findings, pages::placement::Reporter, setup::Setup, storage::encryption};
 
 /// Timeout for fetching another member's state. The page shows a slower member as unavailable.
 const TIMEOUT: Duration = Duration::from_millis(800);

@@ -12,9 +12,9 @@ use serve::{Listen, Server, Traffic};
 use ui::StartupSite;
 
 use crate::{
-    configure::plan::Plan,
     findings::Announced,
     pages::startup_pages::{DELAY, StartupPages, site_names},
+    plan::Plan,
 };
 
 /// Serves the pages of a start until it is dropped.

@@ -1,5 +1,8 @@
 //! Converts settings to the configuration of the member and its network servers.
 
+pub(crate) mod dry_start;
+pub(crate) mod trial;
+
 use std::{
     hash::{BuildHasher, RandomState},
     path::PathBuf,
@@ -13,8 +16,9 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::{
     chores::corruption::Checks,
-    configure::{network::Network, tokens},
+    configure::tokens,
     membership::peers::{self, PeerPlan},
+    serving::network::Network,
 };
 
 /// Maximum number of network threads without `--network-threads`. They spend up to ten times as long on a request as

@@ -9,7 +9,8 @@ use keysource::Source;
 
 use crate::{
     backups,
-    configure::{features, plan, spelling},
+    configure::{features, spelling},
+    plan,
 };
 
 /// The reasons why a member would not start with these settings. Its data and the other members are not looked at.
