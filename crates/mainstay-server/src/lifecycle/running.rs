@@ -12,7 +12,7 @@ use anyhow::{Result, bail};
 
 use crate::{
     backups::{self, Backup, Known},
-    chores::maintenance,
+    chores::{corruption, maintenance},
     lifecycle::stop::Stop,
     membership::{
         lookout::{Lookout, Phase},
