@@ -170,8 +170,9 @@ impl Findings {
             let mut found =
                 [own.examine(&findings.summary, &members), findings.certificates.examine()].concat();
             // The other findings say more exactly what a start would lack.
-            let is_said = found.iter().any(Finding::blocks_restart);
-            found.extend(own.next_start.examine(members.len() > 1).filter(|_| !is_said));
+            if !found.iter().any(Finding::blocks_restart) {
+                found.extend(own.next_start.examine(members.len() > 1));
+            }
             found
         };
         // After a panic, the examination counts as stalled.

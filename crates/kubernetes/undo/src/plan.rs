@@ -100,7 +100,7 @@ impl Plan {
             };
             match difference {
                 Some((action, verdict)) if wants(action) => {
-                    steps.push((object, new_step(object, action, verdict)))
+                    steps.push((object, new_step(object, action, verdict)));
                 }
                 Some((Action::ChangeBack, Ok(_))) => kept += 1,
                 _ => {}

@@ -52,7 +52,7 @@ impl Plan {
             // A group that the store refuses for its size is written step by step, and then what has waited for it.
             let has = |index: &usize, outcome| self.steps[*index].outcome == Outcome::Write(outcome);
             if groups.iter().any(|group| group.len() > 1 && has(&group[0], TooLarge)) {
-                let again = groups.iter().flatten().filter(|index| !has(*index, Written));
+                let again = groups.iter().flatten().filter(|index| !has(index, Written));
                 let again: Vec<Vec<usize>> = again.map(|index| vec![*index]).collect();
                 self.send(client, &again).await?;
             }

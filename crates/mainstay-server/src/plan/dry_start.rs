@@ -1,6 +1,6 @@
 //! The checks of a start that write nothing, open no port, and run no command.
 
-use std::path::Path;
+use std::{os::unix::fs::FileTypeExt, path::Path};
 
 use anyhow::{Context, Error, Result, anyhow, ensure};
 use cluster::InitialCluster;
@@ -78,7 +78,17 @@ fn certificates(mut listen: rpc::Listen, settings: &Settings) -> Result<()> {
             if listener.traffic == rpc::Traffic::Peer { &settings.peer_tls } else { &settings.client_tls };
         !(tls.auto && tls.is_empty())
     });
+    // Opening a named pipe could wait for ever, and reading one would take its content from the start.
+    for tls in [&listen.client_tls, &listen.peer_tls].into_iter().flatten() {
+        for file in [&tls.cert, &tls.key].into_iter().chain(&tls.trusted_ca).chain(&tls.crl) {
+            ensure!(!is_pipe(file), "{} is a pipe, which cannot be checked", file.display());
+        }
+    }
     Ok(listen.check_certificates()?)
+}
+
+fn is_pipe(file: &Path) -> bool {
+    file.metadata().is_ok_and(|meta| meta.file_type().is_fifo())
 }
 
 fn key(settings: &Settings) -> Result<()> {

@@ -46,7 +46,7 @@ pub(crate) fn parse(parts: &Parts) -> Result<Head, NotGrpc> {
             "hasleader" if bytes == b"recent" => head.fails_fast = true,
             "hasleader" => head.needs_leader |= bytes == b"true",
             "user-agent" => {
-                head.repeats_refused = value.to_str().is_ok_and(|agent| agent.contains("grpc-go/"))
+                head.repeats_refused = value.to_str().is_ok_and(|agent| agent.contains("grpc-go/"));
             }
             "watch-gather-ms" => head.gather = milliseconds(bytes),
             "client-api-version" if head.api_version.is_none() => head.api_version = Some(value.clone()),

@@ -60,7 +60,7 @@ impl<'a> FinalState<'a> {
             objects: all.clone().map(|object| (&object.pair.key, object)).collect(),
             uids: all.clone().map(Object::uid).collect(),
             encrypted: all.filter(|object| !object.is_readable()).map(Object::name).collect(),
-            left_out: left_out.map(|(object, step)| (Object::uid(*object), step.outcome.clone())).collect(),
+            left_out: left_out.map(|(object, step)| (Object::uid(object), step.outcome.clone())).collect(),
         }
     }
 

@@ -31,7 +31,7 @@ pub(super) async fn deleted_by_mistake<'a>(
             .collect();
         match open.first() {
             Some(first) if first.pair.mod_revision <= revision => {
-                rows.iter().for_each(|row| follower.note(row))
+                rows.iter().for_each(|row| follower.note(row));
             }
             // Keys that have vanished in a gap may have been deleted one by one.
             _ if open.iter().any(|version| version.change == history::Change::Vanished) => {

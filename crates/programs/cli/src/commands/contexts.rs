@@ -128,7 +128,7 @@ fn row(entry: &Entry, is_current: bool) -> Row {
 pub(crate) async fn list(context: Context) -> Done {
     let list = context.contexts.read()?;
     if list.entries.is_empty() && context.format == Format::Plain {
-        return output::say(&format!(
+        return output::say(format!(
             "there are no contexts; to add one: {}\n",
             local!("context add NAME --endpoints HOST")
         ));

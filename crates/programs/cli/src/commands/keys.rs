@@ -77,7 +77,7 @@ pub(crate) async fn get(context: Context) -> Done {
                     }
                     Format::Plain if is_raw => output::say(&pair.value)?,
                     Format::Plain if bare => {
-                        output::say(plain_value(&pair.value, std::io::stdout().is_terminal()))?
+                        output::say(plain_value(&pair.value, std::io::stdout().is_terminal()))?;
                     }
                     Format::Plain if keys_only => output::say(format!("{}\n", shown(&pair.key)))?,
 

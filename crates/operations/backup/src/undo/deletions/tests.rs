@@ -179,7 +179,7 @@ impl Model {
                 self.set(key, None);
             }
             (2.., Some(stored @ Stored { uid: 1.., cause: None, .. })) => {
-                self.collect(key, stored, kind == 5, bits)
+                self.collect(key, stored, kind == 5, bits);
             }
             _ => {}
         }

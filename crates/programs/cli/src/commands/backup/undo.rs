@@ -373,7 +373,12 @@ async fn room(context: &Context, client: &Client, listing: &Listing) -> Done<Ver
         let Write { key, value, lease, shown } = write?;
         match value {
             Some(value) => {
-                room.put(Put { key: &key, value_len: value.len(), is_new: shown == 0, is_leased: lease != 0 })
+                room.put(Put {
+                    key: &key,
+                    value_len: value.len(),
+                    is_new: shown == 0,
+                    is_leased: lease != 0,
+                });
             }
             None => room.delete(&key),
         }
