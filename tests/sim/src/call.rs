@@ -116,8 +116,7 @@ async fn collect<P: Message + Default>(reply: Answered<P>, reader: Option<SlowRe
 }
 
 /// Calls a member.
-pub(crate) fn call(port: Port, who: &Who, ask: Ask, reader: Option<SlowReader>) -> Pending {
-    let caller = who.caller();
+pub(crate) fn call(port: Port, caller: Caller, ask: Ask, reader: Option<SlowReader>) -> Pending {
     Box::pin(async move {
         Ok(match ask {
             Ask::Put(request) => Answer::Put(port.put(caller, request).await?),

@@ -188,7 +188,8 @@ impl World {
             self.heap.plan(self.now + patience, Event::Leave { machine_index, write });
         }
         let Some(life) = &mut self.machines[machine_index].life else { return };
-        let pending = call(life.port.clone(), &who, ask.clone(), reader.clone());
+        let caller = node::Caller { fails_fast: client == PROBE && self.probes_fail_fast, ..who.caller() };
+        let pending = call(life.port.clone(), caller, ask.clone(), reader.clone());
         life.calls.push(OpenCall { client, who, ask, called, pending, reader });
         life.wake();
         self.poll(machine_index);

@@ -102,7 +102,12 @@ impl World {
             CutOff => {
                 self.isolate(anyone, 10 * timeout + 10 * SECOND);
                 let time_limit = (2 * (timeout + tick)).max(2 * SECOND) + 2 * tick + hop;
-                self.expect(trouble, &[anyone], [write()], slowest_clock(time_limit), false)?;
+                // Only callers that ask for it are refused early, and no write that may have reached a leader.
+                self.probes_fail_fast = true;
+                let due = self.now + slowest_clock(time_limit);
+                self.expect(trouble, &[anyone], [read()], slowest_clock(time_limit), false)?;
+                // That read may have ended sooner, when the member lost its leader.
+                self.run_until(due.max(self.now))?;
                 self.expect(trouble, &[anyone], [read(), write()], MILLIS, false)
             }
             Deposed => {

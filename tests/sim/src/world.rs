@@ -124,6 +124,8 @@ pub(crate) struct World {
     pub(crate) settling: bool,
     /// Answers to the simulator's own calls, by machine.
     pub(crate) probed: BTreeMap<usize, crate::call::Outcome>,
+    /// Whether probes ask to be refused by a member without a leader, as with `hasleader`.
+    pub(crate) probes_fail_fast: bool,
     /// Whether the only copy of the data is damaged, so that the run cannot continue.
     pub(crate) over: bool,
     pub(crate) violation: Option<Violation>,
@@ -182,6 +184,7 @@ impl World {
             damage_next: false,
             settling: false,
             probed: BTreeMap::new(),
+            probes_fail_fast: false,
             over: false,
             violation: None,
             options,
