@@ -360,7 +360,9 @@ fn without_a_leader_only_callers_that_ask_for_it_are_refused() {
     follower.forwarded();
     follower.pass(100, true);
     assert_eq!(follower.outage(), None);
-    let proposal = follower.forwarded().unwrap();
+    // The member also publishes its attributes again.
+    let sent = follower.sent(MessageKind::Propose);
+    let proposal = sent.into_iter().find(|proposal| !values(proposal).is_empty()).unwrap();
     assert_eq!(values(&proposal), ["queued", "late"]);
     follower.append(follower.leader, TERM, proposal.entries);
     assert!(poll(&port, &mut queued).unwrap().is_ok() && poll(&port, &mut late).unwrap().is_ok());
@@ -427,13 +429,14 @@ fn a_leader_takes_no_proposal_with_a_closed_number() {
     let from = world.peers.0.lock().unwrap().1[0].id.0;
     let (to, before) = (world.own(), world.member.figures().unwrap());
     let (proposal, response) = (MessageKind::Propose, MessageKind::HeartbeatResp);
+    // The fake followers echo the index of a heartbeat, which closes the lowest numbers.
     let steps = [
-        (proposal, 2, 1),
-        (proposal, 1, 1),
-        (proposal, 2, 1),
-        (response, 5, 1),
-        (proposal, 4, 1),
-        (proposal, 6, 2),
+        (proposal, 102, 1),
+        (proposal, 101, 1),
+        (proposal, 102, 1),
+        (response, 105, 1),
+        (proposal, 104, 1),
+        (proposal, 106, 2),
     ];
     for (kind, index, taken) in steps {
         let entries = vec![Entry::default(); usize::from(kind == proposal)];
@@ -447,7 +450,7 @@ fn a_leader_takes_no_proposal_with_a_closed_number() {
     let sent = std::mem::take(&mut world.peers.0.lock().unwrap().0);
     let heartbeat =
         sent.iter().find(|message| message.kind == MessageKind::Heartbeat && message.to == from).unwrap();
-    assert_eq!((heartbeat.reject_hint, heartbeat.log_term), (7, before.last_index + 2));
+    assert_eq!((heartbeat.reject_hint, heartbeat.log_term), (107, before.last_index + 2));
 }
 
 /// The leader's disk hangs. One follower stores entries at once, and the other after a delay.
