@@ -29,7 +29,7 @@ pub enum Trace {
     Successor { url: String },
     /// A process that accepts connections, and does not say what it is.
     Unknown { url: String, why: String },
-    /// Nothing, or a cluster that only reuses an address.
+    /// Nothing, a member without data, or a cluster that only reuses an address.
     Silent,
 }
 
@@ -132,7 +132,11 @@ async fn at_peer_url(
         ..Tls::default()
     };
     let settings = Settings { tls, token: None, ..settings.clone() };
-    let page = fetch(endpoint, &settings, Route::Members.path()).await.map_err(|error| describe(&error))?;
+    let page = match fetch(endpoint, &settings, Route::Members.path()).await {
+        // The answer of a member that waits without any data, and of a proxy that has no member behind it.
+        Err(error) if error.http_status() == Some(503) => return Ok(Trace::Silent),
+        page => page.map_err(|error| describe(&error))?,
+    };
     let listed: Vec<Listed> = serde_json::from_str(&page).map_err(|_| "it lists no members".to_owned())?;
     if listed.iter().any(|one| one.id == member.id) {
         return Ok(Trace::Peer { url: url.to_owned() });
