@@ -16,7 +16,7 @@ use rustix::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::{listen::RawStream, wire::HANDSHAKE};
+use crate::wire::HANDSHAKE;
 
 /// No client of gRPC waits longer for an answer to its connection.
 const HOLD_TIME: Duration = Duration::from_secs(120);
@@ -24,6 +24,13 @@ const HOLD_TIME: Duration = Duration::from_secs(120);
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 /// The longest TLS record, with its header.
 const PEEKED_BYTES_MAX: usize = 5 + (16 << 10);
+
+/// A socket that is not registered with any runtime.
+#[derive(Debug)]
+pub(crate) enum RawStream {
+    Tcp(std::net::TcpStream),
+    Unix(std::os::unix::net::UnixStream),
+}
 
 /// The connections of one listener that wait for the real server, with their remote addresses.
 #[derive(Clone, Default)]

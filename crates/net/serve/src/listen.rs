@@ -23,7 +23,7 @@ use tokio::{
 use crate::{
     acceptor::Acceptor,
     config::{Address, Listener, Notice, Traffic},
-    held::Held,
+    held::{Held, RawStream},
     pause::Pause,
     thread::Phase,
 };
@@ -194,13 +194,6 @@ pub(crate) struct Accepted {
     pub(crate) listener: usize,
     /// Counts towards the limit of concurrent connections.
     pub(crate) permit: OwnedSemaphorePermit,
-}
-
-/// A socket that is not registered with any runtime.
-#[derive(Debug)]
-pub(crate) enum RawStream {
-    Tcp(std::net::TcpStream),
-    Unix(std::os::unix::net::UnixStream),
 }
 
 /// The queue of a network thread for new connections.

@@ -14,6 +14,6 @@ pub(crate) mod rival;
 mod survivor;
 
 pub use self::{
-    reader::{Belonging, belonging},
+    reader::{Belonging, Live, belonging},
     survivor::{Beyond, Survived},
 };

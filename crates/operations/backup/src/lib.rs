@@ -51,6 +51,7 @@ pub mod simulated;
 mod situations;
 mod source;
 mod spill;
+mod task;
 pub mod undo;
 
 pub use age::{Identity, Recipient};

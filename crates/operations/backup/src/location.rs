@@ -171,7 +171,7 @@ pub struct Target {
     /// The owner's key as this process has last seen it in the cluster.
     pub(crate) seen_key: Arc<std::sync::Mutex<Option<SeenKey>>>,
     /// When this process has first seen the lineage of another cluster as the newest.
-    pub(crate) sighting: Arc<std::sync::Mutex<Option<crate::belonging::rival::Sighting>>>,
+    pub(crate) sighting: Arc<std::sync::Mutex<Option<Sighting>>>,
     /// The full backup that this process has just read back from the directory, as it was then.
     pub(crate) read_back: Arc<std::sync::Mutex<Option<FileVersion>>>,
     /// The origin with which new objects are stamped.
@@ -503,6 +503,15 @@ impl Target {
     pub(crate) fn pace(&self) -> u64 {
         self.store.pace()
     }
+}
+
+/// The first look of a cluster at a location in which another has written the newest lineage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Sighting {
+    pub(crate) owner_key: String,
+    pub(crate) cluster: types::ClusterId,
+    /// A later time in that lineage is from a later write, even if the other's clock is ahead.
+    pub(crate) time: crate::Time,
 }
 
 #[cfg(test)]

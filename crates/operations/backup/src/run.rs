@@ -30,15 +30,14 @@ pub use self::ask::MemberDatabase;
 use self::{lock::lock_name, monitor::Monitor};
 use crate::{
     Inspection, Time,
-    belonging::rival::Role,
+    belonging::rival::{LOCK_SECS, Role},
     decide::{catalogue::Full, names::Lineage, retention::Retention, schedule::Schedule},
     error::{Error, Result, file},
     location::Target,
     source::Source,
+    task::blocking,
 };
 
-/// Seconds until another writer takes over after one was killed.
-pub(crate) const LOCK_SECS: i64 = 10;
 /// Minimum and maximum pause before a failed writer starts again. The pause doubles after each failure.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -336,16 +335,6 @@ async fn in_background<T: Send + 'static>(
     };
     std::thread::Builder::new().name(name.into()).spawn(body).map_err(file(Path::new("a thread")))?;
     ended.await.map_err(|_| Error::Damaged("a task of the backup has failed".to_owned()))?
-}
-
-/// Runs blocking file I/O on another thread, so that connections are not blocked.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) => Err(Error::Damaged(format!("a task of the backup has failed: {error}"))),
-    }
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use types::KeyRange;
 
 pub use self::{
     changes::{Change, Changes, Pending},
-    cluster::{End, Live},
+    cluster::End,
     compare::range_of,
     earlier::not_in_history,
 };
@@ -34,6 +34,7 @@ use self::{
     earlier::{Copied, Earlier},
     journal::{Header, Journal},
 };
+pub use crate::belonging::Live;
 use crate::{
     Until,
     error::{Error, Result},

@@ -20,7 +20,6 @@ use tokio::time::Instant;
 pub(crate) use self::{
     fate::{Failure, Unproposed},
     open::Opening,
-    pass_on::PassedOn,
     request::{Form, decode_next},
 };
 use crate::{

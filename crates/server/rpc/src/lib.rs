@@ -65,6 +65,7 @@ pub mod metrics;
 mod origin;
 mod page_calls;
 mod pages;
+mod passed_on;
 mod passwords;
 mod peer_guard;
 mod port;

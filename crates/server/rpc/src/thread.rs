@@ -14,12 +14,12 @@ use tokio::{
 };
 
 use crate::{
-    call::PassedOn,
     config::Common,
     errors::Reason,
     fairness::Queues,
     member::MemberClient,
     metrics::{Metrics, Shard},
+    passed_on::PassedOn,
     watch_memory::{ConnectionWatchers, UnreadBodies},
 };
 

@@ -23,8 +23,8 @@ use crate::{
     error::{Error, Result},
     full::{create_document, write_document},
     location::{SeenKey, Target, packing::hexadecimal},
-    run::blocking,
     source::{Now, Source},
+    task::blocking,
 };
 
 /// Prefix of the keys that allow a cluster to write to targets.

@@ -12,11 +12,19 @@ use crate::{
     history::{self, Event, Since},
     past::{Progress, Source, blocking},
     restore::RAISED_BY,
-    undo::Live,
 };
 
 /// The number of the cluster's keys that are looked for in a backup, to recognise a restored cluster.
 const SAMPLE_KEYS: i64 = 32;
+
+/// A running cluster.
+#[derive(Clone, Copy)]
+pub struct Live<'a> {
+    /// Its client.
+    pub client: &'a Client,
+    /// A prefix that the user may read. The user may have no other permission.
+    pub prefix: &'a [u8],
+}
 
 /// Whose backup a location holds.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use os::IgnorePoison;
 use tokio::time::{Instant, sleep_until};
-use types::ClusterId;
 
 use super::owner;
 use crate::{
@@ -16,8 +15,9 @@ use crate::{
     archive::document,
     decide::{names::Name, rival},
     error::{Error, Result},
-    run::{LOCK_SECS, blocking},
+    location::Sighting,
     source::{Now, Source},
+    task::blocking,
 };
 
 /// Prefix of the keys that bar a cluster from a location. The location's identity follows.
@@ -28,6 +28,8 @@ const OUTLIVED: &str = "another cluster has written there while this one was run
 const SINCE: &str = ", since revision ";
 /// A cluster that has written to a target within this many milliseconds is considered to be still using it.
 const IN_USE: u64 = 60_000;
+/// Seconds until another writer takes over after one was killed.
+pub(crate) const LOCK_SECS: i64 = 10;
 /// A writer of this cluster that has lost its lock stops within this time, except for one write that hangs.
 const OWN_WRITER_STOPS: Duration = Duration::from_secs(LOCK_SECS.unsigned_abs());
 
@@ -38,15 +40,6 @@ pub(crate) enum Role {
     Writer { lease: Option<i64> },
     /// It adds a full backup or some changes, maybe beside the cluster's writer.
     Guest,
-}
-
-/// The first look of a cluster at a location in which another has written the newest lineage.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Sighting {
-    owner_key: String,
-    cluster: ClusterId,
-    /// A later time in that lineage is from a later write, even if the other's clock is ahead.
-    time: Time,
 }
 
 impl Sighting {
@@ -221,7 +214,7 @@ mod tests {
     fn only_a_write_after_the_first_look_outlives_a_cluster() {
         let mut first = None;
         let mut look = |key, cluster, now, written| {
-            let at = Now { time: Time(now), revision: 1, cluster: ClusterId(cluster) };
+            let at = Now { time: Time(now), revision: 1, cluster: types::ClusterId(cluster) };
             Sighting::is_outlived(&mut first, key, &at, Time(written))
         };
         assert!(!look("a", 1, 100, 90) && !look("a", 1, 110, 99), "written before, and stored late");

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use client::Client;
 use proto::etcdserverpb as pb;
 use tokio::time::{Instant, sleep};
 use types::KeyRange;
@@ -11,6 +10,7 @@ use types::KeyRange;
 use super::range_of;
 use crate::{
     Archive, Belonging, Target, Time, Until, belonging,
+    belonging::Live,
     error::{Error, Result},
     past::{Progress, Source, State, blocking, no_times},
     restore::RAISED_BY,
@@ -22,15 +22,6 @@ const WAIT_MAX: Duration = Duration::from_secs(15);
 const LIST_EVERY: Duration = Duration::from_millis(500);
 /// The writer notes the revision once a second, so a state may be this many milliseconds older than a time.
 const NOTED_EVERY: u64 = 1500;
-
-/// A running cluster.
-#[derive(Clone, Copy)]
-pub struct Live<'a> {
-    /// Its client.
-    pub client: &'a Client,
-    /// A prefix that the user may read. The user may have no other permission.
-    pub prefix: &'a [u8],
-}
 
 /// Where a lineage of a backup ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
