@@ -67,10 +67,6 @@ impl ApiServer {
     pub(crate) async fn confirm(&self, needs: &Needs, store: Store<'_>, _: &Findings) -> Done {
         self.check(needs, store).await.map(drop)
     }
-
-    pub(crate) fn refusal(&self, _: &Findings, _: &[u8], _: &[u8]) -> Option<String> {
-        None
-    }
 }
 
 impl Findings {
