@@ -30,6 +30,17 @@ func ReservePort() (int, *os.File, error) {
 	return bound.(*syscall.SockaddrInet4).Port, held, nil
 }
 
+// KeepPort returns a port of 127.0.0.1 that the system gives to nobody else until the test ends. A server with
+// SO_REUSEADDR can listen on it, and do so again after a restart.
+func KeepPort(t interface{ Cleanup(func()) }) (int, error) {
+	port, held, err := ReservePort()
+	if err != nil {
+		return 0, err
+	}
+	t.Cleanup(func() { held.Close() })
+	return port, syscall.SetsockoptInt(int(held.Fd()), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+}
+
 // FreePorts returns distinct ports of 127.0.0.1 that are free now, for servers that can neither choose a port nor
 // share one. Another process may take a port before its server does.
 func FreePorts(count int) (ports []int, err error) {
