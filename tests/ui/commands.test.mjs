@@ -128,7 +128,8 @@ test('what commands show fits a terminal of 80 columns', async () => {
     });
     const lines = text.replace(/\x1b\[[0-9;?]*[a-zA-Z]/g, '').split(/\r?\n/);
     assert.ok(lines.length > 4, text);
-    assert.deepEqual(lines.filter((line) => [...line].length > 80), [], command);
+    // A break inside one word, such as a flag with all endpoints, would spoil the command that has it.
+    assert.deepEqual(lines.filter((line) => [...line].length > 80 && line.trim().includes(' ')), [], command);
   }
 });
 

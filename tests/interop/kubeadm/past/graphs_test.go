@@ -190,7 +190,7 @@ func (g *graph) recreate() {
 }
 
 // restCommand finds the command for the part of a deletion that is outside the selection.
-var restCommand = regexp.MustCompile(`(?m)^(?:Try:)? +mainstay (undo --prefix /registry/ .*)$`)
+var restCommand = regexp.MustCompile(`(?m)^(?:Try:)? +mainstay (?:--endpoints=\S+ )?(undo --prefix /registry/ .*)$`)
 
 // undo selects the deleted object in one of the ways that a user would, and follows the advice for the rest.
 func (g *graph) undo() {

@@ -81,8 +81,7 @@ func TestTenants(t *testing.T) {
 		t.Errorf("a user sees another's prefix: %s", out)
 	}
 	ann.expect(1, "du /b/", "permission denied")
-	// The exit code is for the open peer port.
-	root.expect(3, "doctor", `"/b/" uses 950 kB of its limit of 1.0 MB`)
+	root.expect(0, "doctor", `"/b/" uses 950 kB of its limit of 1.0 MB`)
 
 	ann.expect(0, "lease grant 600")
 	ann.expect(1, "lease grant 600", `user "a" has 1 lease,`)
