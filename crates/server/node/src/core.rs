@@ -211,9 +211,12 @@ impl Core {
     }
 
     /// Whether no work has become due since the previous turn. Range requests create no work, unless they wait for the
-    /// barrier.
+    /// barrier or may have to be refused.
     fn has_nothing_due(&self) -> bool {
-        self.stopping.is_none() && !self.barrier.wants_round() && self.local.now < self.next_wake()
+        self.stopping.is_none()
+            && self.leadership.outage.is_none()
+            && !self.barrier.wants_round()
+            && self.local.now < self.next_wake()
     }
 
     fn handle(&mut self, input: Input) {
