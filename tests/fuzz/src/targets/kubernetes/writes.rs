@@ -76,11 +76,17 @@ const EMPTIED_STRUCT: &[u8] = b"\
     \x64\x00\x75\xf6\xf3\xe0\x40\x09\x48\x47\x59\x9f\x4f\xb9\xac\x72\xad\x18\x0a\x80\x3e\x3b\xa5\x60\
     \x3d\xfc\x15\xbe\x00\x23\x7f\x00\x18\x0a\x80\x3e\x3b\xa5\x60\x3d\xfc\x15\xbe\x00\x23\x7f\x00\x9b";
 
+/// One manager creates a map. Another applies its entry, and then an empty map.
+const EMPTIED_MAP: &[u8] = b"\
+    \x50\x00\x64\xbc\x95\x4a\x6f\xf7\x07\x2e\x42\x82\x58\x02\xdb\xdb\xff\xff\xff\xff\xff\xff\xff\xff\
+    \xff\xff\xff\xff\xdb\xdb\xdb\xdb\xa9\x17\x90\x08\xdf\x95\x98\x60\xfb\x1b\x50\x73\x32\x1f\xe5\x23\
+    \x10\x0a\x2a\x3a\x46\x93\xe5\x7e\x62\x52\xa3\x47\x99\x5e\xa7\x31\x6e\x98\x00\x91\x2d\xb3";
+
 pub(crate) const APPLY: Target = Target {
     name: "kube-apply",
     what: "server-side apply and updates by several managers, with edited `managedFields`",
     run: applies,
-    seeds: || [seeds(4), vec![EMPTIED_STRUCT.to_vec()]].concat(),
+    seeds: || [seeds(4), vec![EMPTIED_STRUCT.to_vec(), EMPTIED_MAP.to_vec()]].concat(),
     memory,
     len_max: 256,
 };
@@ -111,17 +117,29 @@ fn applies(bytes: &[u8]) {
             }),
             _ => ready(manager.apply(old, &sent, action > 1)).ok().inspect(|new| {
                 // Applying again cannot conflict: the manager owns the fields that it has just applied, if any.
-                let again = ready(manager.apply(Some(new), &sent, false)).or_else(|conflict| {
-                    // Pruning leaves a null for an emptied struct, which the server never stores.
-                    let stored =
-                        codec::shaped(resource, new.clone(), &mut Vec::new()).map_err(|_| conflict)?;
-                    ready(manager.apply(Some(&stored), &sent, false))
-                });
-                assert!(again.is_ok() || meta(new).managed_fields().is_empty(), "{again:?}");
+                let again = ready(manager.apply(Some(new), &sent, false));
+                // Except that pruning leaves a null for an emptied part, and the next apply changes that to the empty
+                // part of the configuration. Kubernetes reports a conflict with other owners of that part too.
+                let is_refilled =
+                    || ready(manager.apply(Some(new), &sent, true)).is_ok_and(|next| refills(new, &next));
+                assert!(again.is_ok() || meta(new).managed_fields().is_empty() || is_refilled(), "{again:?}");
             }),
         };
         assert_eq!(new.as_ref().and_then(unreadable_owners), None);
         stored = new.and_then(|new| codec::shaped(resource, new, &mut Vec::new()).ok()).or(stored);
+    }
+}
+
+/// Whether a null has become an empty object or list anywhere.
+fn refills(old: &Value, new: &Value) -> bool {
+    match (old, new) {
+        (Value::Null, Value::Object(map)) => map.is_empty(),
+        (Value::Null, Value::Array(list)) => list.is_empty(),
+        (Value::Object(old), Value::Object(new)) => {
+            old.iter().any(|(name, old)| new.get(name).is_some_and(|new| refills(old, new)))
+        }
+        (Value::Array(old), Value::Array(new)) => old.iter().zip(new).any(|(old, new)| refills(old, new)),
+        _ => false,
     }
 }
 
