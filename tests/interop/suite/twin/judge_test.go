@@ -79,12 +79,34 @@ func TestTradesCoverOnlyTheirSituations(t *testing.T) {
 		{"3 kill:F2@0+3 stall:F2,L@0+5", "expired leases, pinned", 0, false},
 		{"3 kill:F2@0+2 stall:L@0+5", "expired leases, pinned", 1, false},
 		{"3 stall:F2,F1,L@0+10 deaf:L@4+2", "ended watches, pinned", 0, true},
-		{"3 stall:F2,F1,L@0+10 deaf:L@4+2", "failed writes, pinned", 0, false},
 		{"3 stall:F2,F1,L@0+10", "ended watches, pinned", 0, false},
 		{"3 stall:F2,F1,L@0+2 deaf:L@4+2", "ended watches, pinned", 0, false},
 	} {
 		o := Outcome{Schedule: mustParse(t, c.schedule), Runs: [2][]*Run{{{Elections: c.elections}}}}
 		if title := tradeFor(o, c.figure); (title != "") != c.isTraded {
+			t.Errorf("%+v: %q", c, title)
+		}
+	}
+}
+
+func TestAnElectionAfterHungDisksMayCostOneSecond(t *testing.T) {
+	failing := func(writes, elections int) []*Run {
+		failed := &Call{Client: "L", Kind: "put", Error: "request timed out"}
+		return []*Run{{Elections: elections, Calls: slices.Repeat([]*Call{failed}, writes)}}
+	}
+	for _, c := range []struct {
+		schedule          string
+		writes, elections int
+		isTraded          bool
+	}{
+		{"3 stall:F2,F1,L@0+10 deaf:L@4+2", 30, 0, true},
+		{"3 stall:F2,F1,L@0+10 deaf:L@4+2", 31, 0, false},
+		{"3 stall:F2,F1,L@0+10 deaf:L@4+2", 27, 1, false},
+		{"3 stall:F2,F1,L@0+10 deaf:F1@4+2", 27, 0, false},
+		{"3 stall:F2,F1,L@0+10", 27, 0, false},
+	} {
+		o := Outcome{Schedule: mustParse(t, c.schedule), Runs: [2][]*Run{failing(24, c.elections), failing(c.writes, 1)}}
+		if title := tradeFor(o, "failed writes, pinned"); (title != "") != c.isTraded {
 			t.Errorf("%+v: %q", c, title)
 		}
 	}

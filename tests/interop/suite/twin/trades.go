@@ -50,15 +50,25 @@ var situations = map[string]func(Outcome) bool{
 		return isOut && slices.ContainsFunc(o.Runs[reference], func(r *Run) bool { return r.Elections > 0 })
 	},
 	"a member reaches no quorum while its disk hangs": func(o Outcome) bool {
-		s := o.Schedule
-		return s.lasts(1, func(r role, second float64) bool {
-			hangs := s.has(func(f fault) bool {
-				n := slices.Index(f.who, r)
-				return f.kind == "stall" && n >= 0 && float64(f.at) <= second && second <= f.end(n)
-			})
-			return hangs && s.connects(r, r, second) && !s.reachesQuorum(r, second)
-		})
+		return o.Schedule.lasts(1, o.Schedule.hangsAlone)
 	},
+	"the leader is cut off while its disk hangs, etcd has no election, and at most a second is lost": func(o Outcome) bool {
+		s := o.Schedule
+		isCutOff := s.lasts(1, func(r role, second float64) bool { return r == leader && s.hangsAlone(r, second) })
+		// Each member has a pinned client, which writes twice a second.
+		beyondSecond := Figure{margin: float64(2 * s.size), of: pinnedWrites.failures}
+		return isCutOff && !slices.ContainsFunc(o.Runs[reference], func(r *Run) bool { return r.Elections > 0 }) &&
+			!beyondSecond.isWorse(o.Runs[candidate], o.Runs[reference])
+	},
+}
+
+// hangsAlone reports whether a member runs with a hung disk, and reaches no quorum.
+func (s Schedule) hangsAlone(r role, second float64) bool {
+	hangs := s.has(func(f fault) bool {
+		n := slices.Index(f.who, r)
+		return f.kind == "stall" && n >= 0 && float64(f.at) <= second && second <= f.end(n)
+	})
+	return hangs && s.connects(r, r, second) && !s.reachesQuorum(r, second)
 }
 
 // step is the time in which no fault begins or ends, in seconds.
