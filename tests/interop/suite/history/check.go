@@ -37,7 +37,7 @@ func check(t testing.TB, ops []Op) {
 	}
 	for i, f := range checkKeys(ops) {
 		path := filepath.Join(t.ArtifactDir(), fmt.Sprintf("history-%d.html", i))
-		if err := porcupine.VisualizePath(model(), f.info, path); err != nil {
+		if err := porcupine.VisualizePath(f.model, f.info, path); err != nil {
 			t.Error(err)
 		}
 		t.Errorf("%v; drawn in %s", f.err, path)
@@ -46,8 +46,9 @@ func check(t testing.TB, ops []Op) {
 
 // faulty is a key whose calls have no valid order.
 type faulty struct {
-	err  error
-	info porcupine.LinearizationInfo
+	err   error
+	model porcupine.Model
+	info  porcupine.LinearizationInfo
 }
 
 // checkKeys checks each key separately.
@@ -56,7 +57,8 @@ func checkKeys(ops []Op) []faulty {
 	keys := byKey(ops)
 	for _, key := range sortedKeys(keys) {
 		calls := keys[key]
-		result, info := porcupine.CheckOperationsVerbose(model(), operations(calls), checkWait)
+		model := model(calls)
+		result, info := porcupine.CheckOperationsVerbose(model, operations(calls), checkWait)
 		if result == porcupine.Ok {
 			continue
 		}
@@ -76,7 +78,7 @@ func checkKeys(ops []Op) []faulty {
 		if len(lines) > shownOps {
 			lines = append(lines[:shownOps], "...")
 		}
-		all = append(all, faulty{fmt.Errorf("%s, %s (%d calls)\n%s", what, key, len(calls), strings.Join(lines, "\n")), info})
+		all = append(all, faulty{fmt.Errorf("%s, %s (%d calls)\n%s", what, key, len(calls), strings.Join(lines, "\n")), model, info})
 	}
 	return all
 }

@@ -27,10 +27,22 @@ type search struct {
 	state
 	// deletes is the number of such deletes so far.
 	deletes int
+	// witnesses is the number of answered calls so far that have seen the current value.
+	witnesses int
 }
 
-// model returns the model of one key for porcupine.
-func model() porcupine.Model {
+// model returns the model of the key of these calls for porcupine.
+//
+// No value is written twice, so a value can be replaced only after all calls that have seen it. Without
+// this rule, the search notices a call that it has passed over only at that call's reply. After a long
+// outage, it would try every subset of the waiting calls until then.
+func model(calls []Op) porcupine.Model {
+	witnesses := map[string]int{}
+	for _, op := range calls {
+		if op.Known {
+			witnesses[op.Before.Value]++
+		}
+	}
 	return porcupine.Model{
 		Init: func() any { return search{} },
 		Step: func(from, input, output any) (possible bool, next any) {
@@ -41,7 +53,14 @@ func model() porcupine.Model {
 				}
 				s.deletes++
 			}
-			possible, s.state = step(s.state, input.(Op))
+			op, before := input.(Op), s.value
+			possible, s.state = step(s.state, op)
+			if op.Known && before != "" {
+				s.witnesses++
+			}
+			if s.value != before && before != "" {
+				possible, s.witnesses = possible && s.witnesses == witnesses[before], 0
+			}
 			return possible, s
 		},
 		DescribeOperation: func(input, _ any) string { return input.(Op).String() },

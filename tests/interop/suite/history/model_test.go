@@ -2,6 +2,7 @@ package history
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -141,6 +142,30 @@ func TestSelfJudgement(t *testing.T) {
 				t.Errorf("want %q, got %v", c.fault, err)
 			}
 		})
+	}
+}
+
+// TestSelfLongOutage checks calls that all overlap, as they do when a cluster returns after a long pause.
+func TestSelfLongOutage(t *testing.T) {
+	var ops []Op
+	var seen Seen
+	for n := range 16 {
+		next := Seen{fmt.Sprint("value ", n), int64(n + 2)}
+		write := put(next.Value, seen, next.Mod)
+		if n%2 == 1 {
+			write = lost(put(next.Value, Seen{}, 0))
+		}
+		// Later writes began earlier, so the search tries them first.
+		ops = append(ops, at(write, float64(16-n), 30))
+		ops = append(ops, slices.Repeat([]Op{at(get(next, next.Mod), 17, 30)}, 3)...)
+		seen = next
+	}
+	if err := Judge(ops); err != nil {
+		t.Error(err)
+	}
+	stale := append(ops, at(get(Seen{"value 14", 16}, 17), 31, 32))
+	if err := Judge(stale); err == nil || !strings.Contains(err.Error(), "not linearizable") {
+		t.Errorf("a stale read after the outage: %v", err)
 	}
 }
 
