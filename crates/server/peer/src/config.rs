@@ -45,7 +45,7 @@ pub struct Config {
     pub urls: Vec<String>,
     /// The zone that this member announces; empty if it has none.
     pub zone: String,
-    /// Timeout for connecting. etcd uses an election timeout plus one second.
+    /// Timeout for connecting, without the TLS handshake. etcd uses an election timeout plus one second.
     pub dial_timeout: Duration,
     /// A connection that is silent for this long is closed; at least [`READ_TIMEOUT`](crate::READ_TIMEOUT).
     pub read_timeout: Duration,

@@ -15,6 +15,7 @@ use types::MemberId;
 use crate::{
     Body,
     compat::{self, CONFIRMED, PROOF, SERVER_FROM},
+    config::Config,
     confirmations::Confirmation,
     join,
     peer::Peer,
@@ -114,7 +115,10 @@ async fn ask(shared: &Shared, url: &Url, proof: Option<&HeaderValue>) -> Confirm
         let request = request.body(body_of("")).map_err(io::Error::other)?;
         shared.dialer.request(&mut None, url, request).await
     };
-    let response = match timeout(shared.config.dial_timeout, asked).await {
+    // A sender with a proof can answer, but its link may be slow. One without may be silent, and would give up first.
+    let Config { dial_timeout, read_timeout, .. } = shared.config;
+    let time_limit = if proof.is_some() { dial_timeout.max(read_timeout) } else { dial_timeout };
+    let response = match timeout(time_limit, asked).await {
         Ok(Ok(response)) => response,
         Ok(Err(error)) if error.kind() != io::ErrorKind::TimedOut => {
             return Confirmation::Failed(error.to_string());

@@ -32,6 +32,8 @@ pub(crate) const REFUSAL_BYTES_MAX: usize = 16 << 10;
 const READ_BYTES: usize = 64 << 10;
 /// Idle time after which TCP keepalive probes the other machine.
 const KEEPALIVE: Duration = Duration::from_secs(15);
+/// Timeout for the TLS handshake, as in etcd. It takes the other member's CPU, so it can be slow on a healthy network.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection, with or without TLS.
 pub(crate) trait Io: AsyncBufRead + AsyncWrite + Send + Unpin {}
@@ -78,12 +80,20 @@ impl Dialer {
 
     /// Connects to `url`, with a buffer for reads from the socket. By itself, TLS reads 4 KiB at a time.
     pub(crate) async fn connect(&self, url: &Url) -> io::Result<Box<dyn Io>> {
-        let connected = timeout(self.timeout, self.connect_patiently(url)).await;
-        connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("dial {url}: i/o timeout")))?
+        let timed_out = |what| io::Error::new(io::ErrorKind::TimedOut, format!("dial {url}: {what} timeout"));
+        let (stream, host) =
+            timeout(self.timeout, self.open_socket(url)).await.map_err(|_| timed_out("i/o"))??;
+        if !url.secure {
+            return Ok(stream);
+        }
+        timeout(HANDSHAKE_TIMEOUT, self.handshake(stream, host))
+            .await
+            .map_err(|_| timed_out("TLS handshake"))?
     }
 
-    async fn connect_patiently(&self, url: &Url) -> io::Result<Box<dyn Io>> {
-        let (stream, host): (Box<dyn Io>, &str) = match &url.address {
+    /// Returns the socket, and the name that the other side's certificate must have.
+    async fn open_socket<'a>(&self, url: &'a Url) -> io::Result<(Box<dyn Io>, &'a str)> {
+        Ok(match &url.address {
             Address::Tcp { host, port } => {
                 let addresses = self.lookups.find(host, *port).await?;
                 let stream = ::dial::families::connect(&addresses, self.way.source).await?;
@@ -96,10 +106,10 @@ impl Dialer {
                 Box::new(BufReader::with_capacity(READ_BYTES, UnixStream::connect(path).await?)),
                 "localhost",
             ),
-        };
-        if !url.secure {
-            return Ok(stream);
-        }
+        })
+    }
+
+    async fn handshake(&self, stream: Box<dyn Io>, host: &str) -> io::Result<Box<dyn Io>> {
         let source = self.way.tls.as_ref().ok_or_else(|| other("no TLS settings for a secure peer URL"))?;
         let mut config = source().map_err(other)?;
         if !config.alpn_protocols.is_empty() {

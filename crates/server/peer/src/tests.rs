@@ -7,6 +7,7 @@ mod messages;
 mod pressure;
 mod questions;
 mod refusals;
+mod slow_links;
 mod snapshots;
 
 use crate::{Body, Posted, Server};

@@ -23,6 +23,7 @@ use crate::{Config, Stream, TlsSource, Transport, config::DialOptions};
 
 /// Timeout for each step of these tests.
 const TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct TestMember {
     pub(super) transport: Transport,
@@ -74,7 +75,7 @@ impl TestMember {
             id,
             cluster,
             urls: vec![url.clone()],
-            dial_timeout: Duration::from_secs(2),
+            dial_timeout: DIAL_TIMEOUT,
             read_timeout: crate::READ_TIMEOUT,
             way: DialOptions { tls: secure.as_ref().map(|secure| Arc::clone(&secure.client)), source: None },
             disk: Arc::new(RealDisk),

@@ -189,7 +189,7 @@ fn a_member_whose_process_has_ended_is_reported() {
 }
 
 /// A self-signed certificate, used by both ends.
-fn secure() -> Secure {
+pub(super) fn secure() -> Secure {
     let issued = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
     let key = || PrivateKeyDer::from(PrivatePkcs8KeyDer::from(issued.signing_key.serialize_der()));
     let chain = vec![issued.cert.der().clone()];
