@@ -103,6 +103,7 @@ func TestAnElectionAfterHungDisksMayCostOneSecond(t *testing.T) {
 		{"3 stall:F2,F1,L@0+10 deaf:L@4+2", 31, 0, false},
 		{"3 stall:F2,F1,L@0+10 deaf:L@4+2", 27, 1, false},
 		{"3 stall:F2,F1,L@0+10 deaf:F1@4+2", 27, 0, false},
+		{"3 stall:L@0+10 deaf:L@4+2", 27, 0, false},
 		{"3 stall:F2,F1,L@0+10", 27, 0, false},
 	} {
 		o := Outcome{Schedule: mustParse(t, c.schedule), Runs: [2][]*Run{failing(24, c.elections), failing(c.writes, 1)}}

@@ -47,28 +47,38 @@ var situations = map[string]func(Outcome) bool{
 		isOut := s.lasts(3, func(r role, second float64) bool {
 			return !s.reachesQuorum(r, second) || !s.connects(r, clients, second)
 		})
-		return isOut && slices.ContainsFunc(o.Runs[reference], func(r *Run) bool { return r.Elections > 0 })
+		return isOut && o.referenceElects()
 	},
 	"a member reaches no quorum while its disk hangs": func(o Outcome) bool {
 		return o.Schedule.lasts(1, o.Schedule.hangsAlone)
 	},
-	"the leader is cut off while its disk hangs, etcd has no election, and at most a second is lost": func(o Outcome) bool {
+	"the leader is cut off while its disk and a quorum of disks hang, etcd has no election, and at most a second is lost": func(o Outcome) bool {
 		s := o.Schedule
-		isCutOff := s.lasts(1, func(r role, second float64) bool { return r == leader && s.hangsAlone(r, second) })
+		isCutOff := s.lasts(1, func(r role, second float64) bool {
+			return r == leader && s.hangsAlone(r, second) && s.isQuorum(func(other role) bool { return s.hangs(other, second) })
+		})
 		// Each member has a pinned client, which writes twice a second.
 		beyondSecond := Figure{margin: float64(2 * s.size), of: pinnedWrites.failures}
-		return isCutOff && !slices.ContainsFunc(o.Runs[reference], func(r *Run) bool { return r.Elections > 0 }) &&
-			!beyondSecond.isWorse(o.Runs[candidate], o.Runs[reference])
+		return isCutOff && !o.referenceElects() && !beyondSecond.isWorse(o.Runs[candidate], o.Runs[reference])
 	},
+}
+
+// referenceElects reports whether any run of the reference has an election.
+func (o Outcome) referenceElects() bool {
+	return slices.ContainsFunc(o.Runs[reference], func(r *Run) bool { return r.Elections > 0 })
+}
+
+// hangs reports whether the disk of a member hangs.
+func (s Schedule) hangs(r role, second float64) bool {
+	return s.has(func(f fault) bool {
+		n := slices.Index(f.who, r)
+		return f.kind == "stall" && n >= 0 && float64(f.at) <= second && second <= f.end(n)
+	})
 }
 
 // hangsAlone reports whether a member runs with a hung disk, and reaches no quorum.
 func (s Schedule) hangsAlone(r role, second float64) bool {
-	hangs := s.has(func(f fault) bool {
-		n := slices.Index(f.who, r)
-		return f.kind == "stall" && n >= 0 && float64(f.at) <= second && second <= f.end(n)
-	})
-	return hangs && s.connects(r, r, second) && !s.reachesQuorum(r, second)
+	return s.hangs(r, second) && s.connects(r, r, second) && !s.reachesQuorum(r, second)
 }
 
 // step is the time in which no fault begins or ends, in seconds.
@@ -89,13 +99,18 @@ func (s Schedule) lasts(seconds float64, holds func(r role, second float64) bool
 }
 
 func (s Schedule) reachesQuorum(r role, second float64) bool {
-	reached := 0
-	for other := range role(s.size) {
-		if s.connects(r, other, second) {
-			reached++
+	return s.isQuorum(func(other role) bool { return s.connects(r, other, second) })
+}
+
+// isQuorum reports whether a condition holds for more than half of the members.
+func (s Schedule) isQuorum(holds func(role) bool) bool {
+	count := 0
+	for r := range role(s.size) {
+		if holds(r) {
+			count++
 		}
 	}
-	return reached > s.size/2
+	return count > s.size/2
 }
 
 // connects reports whether two ends of a link run and hear each other.
