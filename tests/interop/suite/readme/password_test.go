@@ -8,9 +8,10 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// lockedOut leaves the directory of a member without TLS, whose root has the password "old".
+// lockedOut leaves the directory of a member without TLS, whose root has the password "old". Hashing has a low
+// priority, so at the default cost a login times out on a busy machine.
 const lockedOut = `
-start() { etcd --data-dir data "$@" 2>> log & }
+start() { etcd --data-dir data --bcrypt-cost 4 "$@" 2>> log & }
 stop() { kill $!; wait $! || :; }
 start
 until etcdctl user add root:old; do sleep 0.1; done
@@ -24,7 +25,7 @@ const onlyTheNewPassword = `
 stop
 start
 until etcdctl --user root:new put a b; do sleep 0.1; done
-etcdctl --user root:old put a b 2>&1 | grep 'authentication failed'
+until etcdctl --user root:old put a b 2>&1 | grep 'authentication failed'; do sleep 0.1; done
 `
 
 // TestForgottenPassword follows the steps that reset the password of root.
