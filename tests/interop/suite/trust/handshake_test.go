@@ -66,10 +66,15 @@ func TestChecksOfPortsAndAFileThatHangs(t *testing.T) {
 		}
 	}
 	open := s.connect(s.pair("root"), db1)
+	// A check of the next start that is under way would hang on the pipe, and report that instead. None begins while the
+	// file is invalid.
+	s.check(os.Truncate(s.path("db1/certs/db1.crt"), 0))
+	s.awaitFinding("tls-files", "fail", "db1")
 	s.check(syscall.Mkfifo(s.path("pipe"), 0o600))
 	s.check(os.Rename(s.path("pipe"), s.path("db1/certs/db1.crt")))
 	s.expect(s.pair("root"), true)
 	s.check(ask(open))
+	s.awaitLog(db1, "db1.crt is not a regular file")
 	s.awaitFinding("tls-files", "fail", "db1")
 	s.equip(db1)
 	s.awaitFinding("tls-files", "fail")
