@@ -146,6 +146,8 @@ fn a_lane_that_has_failed_or_panicked_fails_the_run() {
         let run = repository.run(".ci/run");
         assert!(!run.passed && run.output.contains(&format!("| {lane} | failed")), "{run:?}");
         assert_eq!(run.ran.len(), lanes().len());
+        let shows = |lane| run.output.contains(&format!("=== {lane}\n"));
+        assert!(shows(lane) && !shows("lint"), "{run:?}");
     }
 }
 
