@@ -120,9 +120,12 @@ fn applies(bytes: &[u8]) {
                 let again = ready(manager.apply(Some(new), &sent, false));
                 // Except that pruning leaves a null for an emptied part, and the next apply changes that to the empty
                 // part of the configuration. Kubernetes reports a conflict with other owners of that part too.
-                let is_refilled =
-                    || ready(manager.apply(Some(new), &sent, true)).is_ok_and(|next| refills(new, &next));
-                assert!(again.is_ok() || meta(new).managed_fields().is_empty() || is_refilled(), "{again:?}");
+                let again = again.or_else(|_| {
+                    let mut refilled = new.clone();
+                    refill(&mut refilled, &ready(manager.apply(Some(new), &sent, true))?);
+                    ready(manager.apply(Some(&refilled), &sent, false))
+                });
+                assert!(again.is_ok() || meta(new).managed_fields().is_empty(), "{again:?}");
             }),
         };
         assert_eq!(new.as_ref().and_then(unreadable_owners), None);
@@ -130,16 +133,20 @@ fn applies(bytes: &[u8]) {
     }
 }
 
-/// Whether a null has become an empty object or list anywhere.
-fn refills(old: &Value, new: &Value) -> bool {
+/// Replaces each null of `old` that has become an empty object or list in `new`.
+fn refill(old: &mut Value, new: &Value) {
     match (old, new) {
-        (Value::Null, Value::Object(map)) => map.is_empty(),
-        (Value::Null, Value::Array(list)) => list.is_empty(),
+        (old @ Value::Null, Value::Object(map)) if map.is_empty() => *old = new.clone(),
+        (old @ Value::Null, Value::Array(list)) if list.is_empty() => *old = new.clone(),
         (Value::Object(old), Value::Object(new)) => {
-            old.iter().any(|(name, old)| new.get(name).is_some_and(|new| refills(old, new)))
+            for (name, new) in new {
+                old.get_mut(name).into_iter().for_each(|old| refill(old, new));
+            }
         }
-        (Value::Array(old), Value::Array(new)) => old.iter().zip(new).any(|(old, new)| refills(old, new)),
-        _ => false,
+        (Value::Array(old), Value::Array(new)) => {
+            old.iter_mut().zip(new).for_each(|(old, new)| refill(old, new));
+        }
+        _ => {}
     }
 }
 
