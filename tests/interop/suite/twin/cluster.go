@@ -30,7 +30,8 @@ type cluster struct {
 	tls     *harness.TLS
 	members []*member
 	// links is indexed by sender and receiver: the position of a member, or [clients].
-	links [clients + 1][clients + 1]link
+	links   [clients + 1][clients + 1]link
+	dialers dialers
 	// ports keeps the ports reserved while their member is down.
 	ports    []*os.File
 	isClosed atomic.Bool

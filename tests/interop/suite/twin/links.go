@@ -3,10 +3,7 @@ package twin
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"net"
-	"os"
-	"strconv"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -19,8 +16,6 @@ const (
 	chunkBytes, chunksHeld = 16 << 10, 512
 	// cutRecheck is the interval at which held data notices the end of a cut.
 	cutRecheck = 100 * time.Millisecond
-	// gone is the sender of a connection that no member has open.
-	gone = -1
 )
 
 // link is one direction between two ends. Its faults are counted, because they may overlap.
@@ -112,42 +107,4 @@ func (c *cluster) forward(source, sink net.Conn, l *link) {
 		// A closed sink is noticed by the reader of the other direction.
 		_, _ = sink.Write(next.data)
 	}
-}
-
-// dialer returns the position of the member that has the other end of a connection. Headers would not do:
-// forwarded lease renewals do not name their sender, and TLS hides them.
-func (c *cluster) dialer(near net.Conn) int {
-	for _, m := range c.members {
-		if p := m.process.Load(); p != nil && p.Running() && hasSocket(p.Pid(), near.RemoteAddr(), near.LocalAddr()) {
-			return m.position
-		}
-	}
-	return gone
-}
-
-func hasSocket(pid int, local, remote net.Addr) bool {
-	process, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(process)
-	is := func(a unix.Sockaddr, b net.Addr) bool {
-		inet, ok := a.(*unix.SockaddrInet4)
-		return ok && inet.Port == b.(*net.TCPAddr).Port
-	}
-	files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-	for _, file := range files {
-		number, _ := strconv.Atoi(file.Name())
-		fd, err := unix.PidfdGetfd(process, number, 0)
-		if err != nil {
-			continue
-		}
-		own, _ := unix.Getsockname(fd)
-		other, _ := unix.Getpeername(fd)
-		_ = unix.Close(fd)
-		if is(own, local) && is(other, remote) {
-			return true
-		}
-	}
-	return false
 }

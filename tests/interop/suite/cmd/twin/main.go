@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"sync"
 
@@ -22,7 +23,7 @@ The exit status is 1 if the candidate breaks a promise, or has a repeated loss t
 var (
 	seed        = flag.Uint64("seed", 1, "the seed from which schedules are drawn")
 	count       = flag.Int("count", 20, "the number of drawn schedules")
-	parallel    = flag.Int("parallel", 24, "clusters at once")
+	parallel    = flag.Int("parallel", min(24, 7*runtime.NumCPU()), "clusters at once; each needs about an eighth of a CPU")
 	repeats     = flag.Int("repeats", 3, "runs of each server in which a difference must show")
 	lossRepeats = flag.Int("loss-repeats", 0, "the same for a loss, if it is more")
 	wins        = flag.Bool("wins", true, "repeat and report wins, not only losses")
