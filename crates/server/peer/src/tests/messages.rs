@@ -189,7 +189,7 @@ fn a_member_whose_process_has_ended_is_reported() {
 }
 
 /// A self-signed certificate, used by both ends.
-pub(super) fn secure() -> Secure {
+fn secure() -> Secure {
     let issued = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
     let key = || PrivateKeyDer::from(PrivatePkcs8KeyDer::from(issued.signing_key.serialize_der()));
     let chain = vec![issued.cert.der().clone()];
@@ -219,11 +219,15 @@ pub(super) fn secure() -> Secure {
     Secure { client: Arc::new(move || Ok(Arc::clone(&client))), server: Arc::new(server) }
 }
 
+/// Two members with TLS, which do not know each other yet.
+pub(super) fn secure_pair() -> [TestMember; 2] {
+    let secure = secure();
+    [0xa, 0xb].map(|id| TestMember::start_with(id, ClusterId(5), Some(secure.clone())))
+}
+
 #[test]
 fn messages_and_snapshots_go_over_tls() {
-    let secure = secure();
-    let mut a = TestMember::start_with(0xa, ClusterId(5), Some(secure.clone()));
-    let mut b = TestMember::start_with(0xb, ClusterId(5), Some(secure));
+    let [mut a, mut b] = secure_pair();
     a.knows(&[&b]);
     b.knows(&[&a]);
     a.wait_streams(&b);

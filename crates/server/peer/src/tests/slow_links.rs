@@ -7,11 +7,10 @@ use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
 };
-use types::ClusterId;
 
 use super::{
     harness::{DIAL_TIMEOUT, TestMember, until},
-    messages::secure,
+    messages::secure_pair,
 };
 use crate::{Confirmation, confirm};
 
@@ -36,9 +35,7 @@ async fn forward_late(mut near: TcpStream, address: SocketAddr) -> std::io::Resu
 
 #[test]
 fn a_slow_handshake_opens_the_streams() {
-    let secure = secure();
-    let mut a = TestMember::start_with(0xa, ClusterId(5), Some(secure.clone()));
-    let mut b = TestMember::start_with(0xb, ClusterId(5), Some(secure));
+    let [mut a, mut b] = secure_pair();
     b.knows(&[&a]);
     link(&mut a, &b);
     b.wait_streams(&a);
