@@ -25,7 +25,7 @@ const onlyTheNewPassword = `
 stop
 start
 until etcdctl --user root:new put a b; do sleep 0.1; done
-until etcdctl --user root:old put a b 2>&1 | grep 'authentication failed'; do sleep 0.1; done
+etcdctl --user root:old put a b 2>&1 | grep 'authentication failed'
 `
 
 // TestForgottenPassword follows the steps that reset the password of root.
