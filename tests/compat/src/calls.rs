@@ -14,7 +14,7 @@
 //! one line.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{Read, Write},
     os::unix::fs::symlink,
     path::Path,
@@ -24,8 +24,6 @@ use std::{
 use e2e::{TIMEOUT, binary};
 use serde_json::Value;
 use tempfile::TempDir;
-
-use crate::recorded::{self, Correction};
 
 /// A placeholder for the address of the server.
 const ENDPOINT: &str = "ENDPOINT";
@@ -212,26 +210,21 @@ fn shape_of_json(json: Value) -> Value {
 /// # Panics
 /// Panics if there are differences, and lists them.
 pub fn hold(recording: &str, tools: &Tools) {
-    let recorded = parse(&recorded::read(recording));
+    let path = crate::root().join("recorded").join(recording).with_extension("txt");
+    let recorded = parse(&fs::read_to_string(&path).expect("the recording is there"));
     let now: Vec<Call> = recorded.iter().map(|call| tools.run(&call.line)).collect();
-    let corrected = recorded::corrections();
-    let is_corrected = |call: &Call, line: &String| {
-        let line = format!("{}: {line}", &call.line[2..]);
-        corrected.contains(&Correction { recording: recording.to_owned(), line })
-    };
     let mut broken = String::new();
     let is_new = |call: &Call| call.code.is_none() && crate::recording().is_some();
     for (was, is) in recorded.iter().zip(&now).filter(|(was, _)| !is_new(was)) {
-        let mut lost = lost(was, is);
-        lost.retain(|line| !is_corrected(was, line));
+        let lost = lost(was, is);
         if !lost.is_empty() {
             broken +=
                 &format!("{}\nthis is gone:\n{}\nnow it says:\n{}\n", was.line, lost.join("\n"), format(is));
         }
     }
-    assert!(broken.is_empty(), "{recording}: an earlier release said something else\n{broken}");
+    assert!(broken.is_empty(), "{recording}: the last release said something else\n{broken}");
     if crate::recording().is_some() {
-        recorded::write(recording, &now.iter().map(format).collect::<String>());
+        fs::write(path, now.iter().map(format).collect::<String>()).expect("the recording can be written");
     }
 }
 

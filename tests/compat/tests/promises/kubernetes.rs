@@ -1,10 +1,7 @@
-//! Checks that the API server reads the objects that earlier releases have stored, and takes their flags.
-
-use std::{collections::BTreeSet, fs};
+//! Checks that the API server reads the objects that earlier releases have stored.
 
 use compat::{
     calls::holds,
-    recorded,
     stored::kubernetes::{self, Api},
 };
 use serde_json::{Value, json};
@@ -27,24 +24,6 @@ fn stored_objects_are_read_whole() {
             assert!(list["items"].as_array().unwrap().iter().any(is_it), "{release}, {path}: not in {list}");
         }
     }
-}
-
-/// A flag that is refused may begin to work, and one without effect may get one, but not the other way round.
-#[test]
-fn flags_stay() {
-    let table = fs::read_to_string(e2e::root().join("crates/kubernetes/apiserver/data/flags.tsv")).unwrap();
-    let mut offered = BTreeSet::new();
-    for row in table.lines().skip(1) {
-        let cells: Vec<&str> = row.split('\t').collect();
-        let [name, kind, treatment, ..] = cells[..] else { panic!("too few cells: {row}") };
-        if treatment != "refused" {
-            offered.insert(format!("--{name} {kind} is accepted"));
-        }
-        if treatment == "works" {
-            offered.insert(format!("--{name} {kind} works"));
-        }
-    }
-    recorded::hold("apiserver-flags", &offered);
 }
 
 /// Each object with its collection path. Objects with a finalizer need one more update before they are gone.

@@ -48,6 +48,21 @@ type place struct{ program, flag, way string }
 // even there; the other kinds could be names.
 var published = []string{"name", "zone", "prefix", "dest-prefix", "for-user"}
 
+// subcommands returns the names in rows of a help page such as "  get   Reads a key".
+func subcommands(help string) []string {
+	return slices.DeleteFunc(captures(`(?m)^  ([a-z][a-z-]*)  `, help), func(name string) bool { return name == "help" })
+}
+
+// valued returns the flags in rows such as "  -w, --write-out string   the format".
+func valued(help string) []string { return captures(`(?m)^ +(?:-\w, )?--(\S+) \S+  `, help) }
+
+func captures(pattern, text string) (all []string) {
+	for _, found := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		all = append(all, found[1])
+	}
+	return all
+}
+
 func (s *site) places() (places []place) {
 	add := func(program, flag string, ways ...string) {
 		for _, way := range ways {
@@ -57,27 +72,37 @@ func (s *site) places() (places []place) {
 		}
 	}
 	for _, program := range []string{"server", "apiserver", "grpc-proxy start", "gateway start"} {
-		for _, found := range regexp.MustCompile(`(?m)^ +--([a-z][a-z0-9-]+)`).FindAllStringSubmatch(s.run(program+" --help"), -1) {
-			add(program, found[1], "flag", "file")
+		for _, flag := range captures(`(?m)^ +--([a-z][a-z0-9-]+)`, s.run(program+" --help")) {
+			add(program, flag, "flag", "file")
 			if program == "server" {
-				add(program, found[1], "ETCD_", "configuration")
+				add(program, flag, "ETCD_", "configuration")
 			}
 		}
 	}
-	commands, err := os.ReadFile("../../../compat/recorded/commands.txt")
-	s.check(err)
-	shared := map[string]bool{}
-	for _, found := range regexp.MustCompile(`(?m)^(\w+)(?: -\w)? --(\S+)`).FindAllStringSubmatch(string(commands), -1) {
-		shared[found[1]+found[2]] = true
-	}
-	for _, found := range regexp.MustCompile(`(?m)^(mainstay|etcdctl|etcdutl) ([a-z][a-z -]*?)(?: -\w)? --(\S+) VALUE`).FindAllStringSubmatch(string(commands), -1) {
-		tool, flag := found[1], found[3]
-		program := strings.TrimPrefix(tool+" "+found[2], "mainstay ")
-		// The flags that all commands share are tried with one of them.
-		if !shared[tool+flag] {
-			add(program, flag, "flag", "file")
-		} else if found[2] == "get" || found[2] == "hashkv" {
-			add(program, flag, "flag", "file", strings.ToUpper(tool)+"_")
+	for _, tool := range []string{"mainstay", "etcdctl", "etcdutl"} {
+		prefix := strings.TrimPrefix(tool+" ", "mainstay ")
+		top := s.run(prefix + "--help")
+		shared := valued(top)
+		if tool == "etcdctl" {
+			shared = valued(s.run("etcdctl options"))
+		}
+		for ahead := subcommands(top); len(ahead) > 0; ahead = ahead[1:] {
+			command := ahead[0]
+			if slices.Contains([]string{"server", "demo", "apiserver", "etcdctl", "etcdutl"}, command) {
+				continue
+			}
+			help := s.run(prefix + command + " --help")
+			for _, below := range subcommands(help) {
+				ahead = append(ahead, command+" "+below)
+			}
+			for _, flag := range valued(help) {
+				// The flags that all commands share are tried with one of them.
+				if !slices.Contains(shared, flag) {
+					add(prefix+command, flag, "flag", "file")
+				} else if command == "get" || command == "hashkv" {
+					add(prefix+command, flag, "flag", "file", strings.ToUpper(tool)+"_")
+				}
+			}
 		}
 	}
 	for _, program := range []string{"", "server", "apiserver", "fleet", "kv import", "cert show", "etcdctl", "etcdutl snapshot status", "bbolt info"} {
