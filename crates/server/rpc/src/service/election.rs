@@ -24,9 +24,8 @@ use serve::{Fate, exchange::End};
 /// Number of copies of each watch frame in memory: the frame itself, and the message to the observer.
 const FRAME_COPIES: usize = 2;
 
-/// The reply contains the revision at which the candidate's key was created, however long the candidate has waited. As
-/// in etcd, there is no check whether the key was lost meanwhile. A leader that depends on its key should guard its
-/// writes by comparing the key's create revision with `rev`.
+/// The reply contains the revision at which the candidate's key was created, however long the candidate has waited.
+/// Unlike in etcd, a candidate that has lost its key meanwhile is told so, because another one may lead.
 pub(super) async fn campaign(call: &mut Call) -> Result<(), End> {
     inner::waiting(call, async |inner: Inner, request: CampaignRequest| {
         let lease = inner.lease(request.lease).await?;
@@ -45,16 +44,16 @@ pub(super) async fn campaign(call: &mut Call) -> Result<(), End> {
             renew(&inner, key.clone(), rev, lease, value).await?;
         }
         let claim = Claim::new(&inner, key.clone(), rev);
-        let won = inner.wait_for_older(&prefix, rev).await;
+        let won = inner.wait_for_turn(&prefix, key.clone(), rev).await;
         match &won {
             // A candidate that is refused must not become the leader.
             Err(reason) if reply.succeeded && reason.status().fate() != Fate::Unknown => {
                 claim.give_up().await;
             }
             // From now on, the key exists as long as its lease.
-            Ok(()) | Err(_) => claim.keep(),
+            Ok(_) | Err(_) => claim.keep(),
         }
-        won?;
+        won?.ok_or(Reason::ElectionNotLeader)?;
         Ok(CampaignResponse { header: reply.header, leader: Some(LeaderKey { name, key, rev, lease }) })
     })
     .await

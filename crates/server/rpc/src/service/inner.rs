@@ -165,9 +165,27 @@ impl Inner {
         Watching::start(&self.thread.member.port, self.caller.clone(), request)
     }
 
+    /// Waits until `key`, which was created at `revision`, is the oldest with this prefix. Returns the read that shows
+    /// it, or `None` if the key was deleted meanwhile.
+    pub(super) async fn wait_for_turn(
+        &self,
+        prefix: &Prefix,
+        key: Bytes,
+        revision: i64,
+    ) -> Result<Option<pb::RangeResponse>, Reason> {
+        self.wait_for_older(prefix, revision).await?;
+        let now = self.range(RangeRequest { key, keys_only: true, ..Default::default() }).await?;
+        // A new key with the same name is not the oldest.
+        if now.kvs.first().is_some_and(|row| row.create_revision == revision) {
+            return Ok(Some(now));
+        }
+        self.effects.set(Effects::Harmless);
+        Ok(None)
+    }
+
     /// Waits until all keys with this prefix that were created before `revision` are gone. Repeatedly waits
     /// for the deletion of the newest such key.
-    pub(super) async fn wait_for_older(&self, prefix: &Prefix, revision: i64) -> Result<(), Reason> {
+    async fn wait_for_older(&self, prefix: &Prefix, revision: i64) -> Result<(), Reason> {
         loop {
             let youngest = RangeRequest {
                 max_create_revision: revision - 1,

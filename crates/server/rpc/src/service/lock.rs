@@ -8,7 +8,6 @@ use proto::{
 
 use super::{
     claim::Claim,
-    effects::Effects,
     inner::{self, Inner, Prefix},
 };
 use crate::{call::Call, errors::Reason};
@@ -37,7 +36,7 @@ async fn acquire(
     let request = TxnRequest {
         compare: vec![inner::created_at(key.clone(), 0)],
         success: vec![inner::put(key.clone(), Bytes::new(), lease), inner::get(oldest.clone())],
-        failure: vec![inner::get(own.clone()), inner::get(oldest)],
+        failure: vec![inner::get(own), inner::get(oldest)],
     };
     let reply = inner.create_key(request, key.clone()).await?;
     let revision = inner::claimed_at(&reply)?;
@@ -46,21 +45,11 @@ async fn acquire(
     }
     // It contains the holder's key, which may be long.
     drop(reply);
-    let claim = Claim::new(inner, key, revision);
-    let acquired = async {
-        inner.wait_for_older(prefix, revision).await?;
-        inner.range(own).await
-    };
-    match acquired.await {
-        Ok(now) => {
+    let claim = Claim::new(inner, key.clone(), revision);
+    match inner.wait_for_turn(prefix, key, revision).await {
+        Ok(turn) => {
             claim.keep();
-            // The key may have been deleted meanwhile. A new key with the same name is not the oldest.
-            let held = now.kvs.first().is_some_and(|row| row.create_revision == revision);
-            if held {
-                return Ok(now.header);
-            }
-            inner.effects.set(Effects::Harmless);
-            Err(Reason::SessionExpired)
+            turn.map(|read| read.header).ok_or(Reason::SessionExpired)
         }
         Err(reason) => {
             claim.give_up().await;

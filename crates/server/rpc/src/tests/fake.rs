@@ -332,6 +332,10 @@ impl Fake {
         if key == "late-rows" {
             return Ok(Rows { is_late: true, ..Rows::new(kv(value(10)), 2, None) });
         }
+        // A candidate finds the key that its transaction has created.
+        if key.starts_with("won/") && request.range_end.is_empty() {
+            return Ok(Rows::new(KeyValue { create_revision: 3, ..kv(Bytes::new()) }, 1, None));
+        }
         if key == "broken" {
             return Ok(Rows::new(kv(value(1000)), 1000, Some(200)));
         }

@@ -72,6 +72,7 @@ fn valid_request(method: Method) -> Vec<u8> {
         }
         // The first field of these requests is a key or a name.
         Method::Unlock | Method::Leader => put("led", "").encode_to_vec(),
+        Method::Campaign => put("won", "").encode_to_vec(),
         Method::Proclaim | Method::Resign => {
             let leader = LeaderKey { key: "led/1".into(), lease: 1, ..Default::default() };
             ResignRequest { leader: Some(leader) }.encode_to_vec()

@@ -131,13 +131,13 @@ fn cancelled_waiters_leave_no_keys() {
     keys_once(&client, "e/", 1);
     drop(run(&client, "e", b, "two", 2));
     keys_once(&client, "e/", 1);
-    // A candidate whose key was deleted is still told that it leads, as in etcd. Only `rev` in the reply
-    // shows that its key is gone.
+    // Unlike in etcd, a candidate that has lost its key does not lead beside the next one.
     let mut lost = run(&client, "e", b, "two", 2);
+    let mut next = run(&client, "e", grant(&client, 100), "three", 3);
     client.ok(delete(&format!("e/{b:x}")));
     client.ok(resign(&first));
-    let key = lost.message().leader.unwrap();
-    assert_eq!(client.fails(proclaim(&key, "hello")), promised("concurrency.ErrElectionNotLeader"));
+    assert!(next.message().leader.is_some());
+    assert_eq!(lost.next().unwrap_err(), promised("concurrency.ErrElectionNotLeader"));
 }
 
 fn a_leader_proclaims() {
