@@ -10,6 +10,7 @@
 
 mod cache;
 mod calls;
+mod claims;
 mod keepalive;
 mod kv;
 mod leasing;

@@ -11,7 +11,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"mainstay.dev/tests/interop/suite/harness"
 )
@@ -204,6 +207,50 @@ func TestNamespace(t *testing.T) {
 		if _, err := inside.Get(ctx, ""); !errors.Is(err, rpctypes.ErrEmptyKey) {
 			t.Fatalf("an empty key, though the prefix alone would be a key: %v", err)
 		}
+	})
+}
+
+// TestNamespaceOfLocks checks that the calls of locks and elections, whose names get no prefix, reach no other key.
+func TestNamespaceOfLocks(t *testing.T) {
+	eachServer(t, func(t *testing.T, ctx context.Context, server, proxy harness.Binary) {
+		w := world{harness.Start(t, server, harness.Options{}), proxy}
+		inside, outside := dial(t, w.start(t, "grpc-proxy", "--namespace=ns/")), dial(t, w.server.Addr)
+		locks, elections := v3lockpb.NewLockClient(inside.ActiveConnection()), v3electionpb.NewElectionClient(inside.ActiveConnection())
+		lease := int64(of(inside.Grant(ctx, 100)).must(t).ID)
+		refused := func(_ any, err error) {
+			t.Helper()
+			if status.Code(err) != codes.PermissionDenied {
+				t.Errorf("not refused: %v", err)
+			}
+		}
+		// The second only looks like the key of a lock.
+		name, others := []byte("other"), []string{"other/password", fmt.Sprintf("other/%x", lease)}
+		for _, key := range others {
+			rev := of(outside.Put(ctx, key, "secret")).must(t).Header.Revision
+			leader := &v3electionpb.LeaderKey{Name: name, Key: []byte(key), Rev: rev, Lease: lease}
+			refused(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: leader.Key}))
+			refused(elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: leader}))
+			refused(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: leader}))
+		}
+		refused(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: &v3electionpb.LeaderKey{Key: []byte("other/new"), Lease: lease}}))
+		refused(locks.Lock(ctx, &v3lockpb.LockRequest{Name: name, Lease: lease}))
+		refused(elections.Campaign(ctx, &v3electionpb.CampaignRequest{Name: name, Lease: lease}))
+		refused(elections.Leader(ctx, &v3electionpb.LeaderRequest{Name: name}))
+		refused(of(elections.Observe(ctx, &v3electionpb.LeaderRequest{Name: name})).must(t).Recv())
+		kept := of(outside.Get(ctx, "other/", clientv3.WithPrefix())).must(t).Kvs
+		if len(kept) != len(others) || string(kept[0].Value) != "secret" || string(kept[1].Value) != "secret" {
+			t.Fatalf("the keys outside are now %v", kept)
+		}
+
+		name = []byte("own")
+		held := of(locks.Lock(ctx, &v3lockpb.LockRequest{Name: name, Lease: lease})).must(t)
+		of(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: held.Key})).must(t)
+		leader := of(elections.Campaign(ctx, &v3electionpb.CampaignRequest{Name: name})).must(t).Leader
+		of(elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: leader, Value: []byte("v")})).must(t)
+		if got := of(elections.Leader(ctx, &v3electionpb.LeaderRequest{Name: name})).must(t).Kv; string(got.Value) != "v" {
+			t.Fatalf("%v leads", got)
+		}
+		of(elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: leader})).must(t)
 	})
 }
 

@@ -177,6 +177,9 @@ async fn unary(
         log(path, remote, "request", &message);
     }
     let upstream = &proxy.store.upstream;
+    if !path.starts_with(ETCD) {
+        Box::pin(proxy.store.admit_claim(caller, path, &message)).await?;
+    }
     let changing = Changing::new(proxy, path, repeatable);
     let reply = if path.starts_with("/etcdserverpb.KV/") {
         // Boxed, so that the large state of a transaction does not increase the size of every call.
@@ -198,6 +201,7 @@ async fn unary(
         reply => reply,
     };
     let reply = reply?;
+    proxy.store.admit_leader(path, &reply)?;
     if let Some(remote) = &remote {
         log(path, remote, "response", &reply);
     }
@@ -211,6 +215,7 @@ async fn replies(proxy: &Proxy, caller: &Caller, path: &'static str, mut call: C
     }
     let mut replies = proxy.store.upstream.replies(caller, path, message).await?;
     while let Some(reply) = replies.next().await? {
+        proxy.store.admit_leader(path, &reply)?;
         call.replies.send(reply).await?;
     }
     Ok(())

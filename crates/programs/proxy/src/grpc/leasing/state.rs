@@ -9,14 +9,15 @@ use proto::{
 };
 use tokio::time::{Duration, Instant};
 
-use crate::grpc::writes::{DOUBT, Ticket, Writes, overlap};
+use crate::grpc::{
+    claims::lease_in,
+    writes::{DOUBT, Ticket, Writes, overlap},
+};
 
 /// How long the proxy waits before it reacquires a released key, because other clients are writing that key.
 const REST: Duration = Duration::from_secs(2);
 /// Maximum number of owned keys.
 const KEYS_MAX: usize = 10_000;
-/// Maximum number of hexadecimal digits in a lease id.
-const LEASE_DIGITS_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct State {
@@ -66,7 +67,8 @@ impl State {
 
     pub(super) fn may_take(&self, key: &Bytes, now: Instant) -> bool {
         let rests = self.given_up.get(key).is_some_and(|at| now.duration_since(*at) < REST);
-        self.lease_for_more(now).is_some() && !rests && self.owned.len() < KEYS_MAX && !is_of_session(key)
+        // A member writes the keys of locks and elections itself, without notifying the owning proxy.
+        self.lease_for_more(now).is_some() && !rests && self.owned.len() < KEYS_MAX && lease_in(key).is_none()
     }
 
     /// Records the start of a write, and returns its number.
@@ -138,15 +140,6 @@ impl State {
         }
         self.given_up.insert(Bytes::copy_from_slice(key), now);
     }
-}
-
-/// Whether the key may belong to a lock or an election. Such keys have the form `NAME/LEASE`, with the lease in
-/// hexadecimal. etcd writes them itself, without notifying the owning proxy.
-fn is_of_session(key: &[u8]) -> bool {
-    let Some(slash) = key.iter().rposition(|byte| *byte == b'/') else { return false };
-    let lease = &key[slash + 1..];
-    let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    (1..=LEASE_DIGITS_MAX).contains(&lease.len()) && lease.iter().all(is_digit)
 }
 
 /// Builds the reply to a range of one key. `pair` is its current value.
