@@ -26,7 +26,7 @@ pub trait Names {
     /// The SRV records of a name, sorted.
     ///
     /// # Errors
-    /// Fails if there are none, or if no name server responds.
+    /// `NotFound` if there are none; another kind if no name server answers.
     async fn services(&self, name: &str) -> io::Result<Vec<Service>>;
 
     /// The address that etcd would use for a host: see [`golang::preferred_address`].
@@ -92,10 +92,12 @@ async fn one_service(
     for Service { target, port, .. } in names.services(&format!("_{service}._tcp.{domain}")).await? {
         let address = match resolve(names, &format!("{target}:{port}")).await {
             Ok(address) => address,
-            Err(error) => {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 problem = Some(error);
                 continue;
             }
+            // Without this member, the others would found a smaller cluster of their own.
+            Err(error) => return Err(error),
         };
         let host = target.strip_suffix('.').unwrap_or(&target);
         match mine.iter().find(|(own, _)| *own == address) {
@@ -149,6 +151,9 @@ pub(crate) mod tests {
         }
 
         async fn address(&self, host: &str) -> io::Result<IpAddr> {
+            if host == "unanswered." {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
             let found = self.hosts.get(host).copied().ok_or(io::ErrorKind::NotFound)?;
             Ok(IpAddr::from(found))
         }
@@ -165,6 +170,7 @@ pub(crate) mod tests {
                     "_etcd-server._tcp.example.com",
                     vec![("a.example.com.", 2380), ("b.example.com.", 2380), ("gone.", 1)],
                 ),
+                ("_etcd-server-z._tcp.example.com", vec![("a.example.com.", 2380), ("unanswered.", 2380)]),
                 ("_etcd-server-ssl-x._tcp.example.com", vec![("a.example.com.", 2380)]),
             ]),
             hosts: BTreeMap::from([("a.example.com.", [10, 0, 0, 1]), ("b.example.com.", [10, 0, 0, 2])]),
@@ -181,6 +187,11 @@ pub(crate) mod tests {
         let found = ask("", "http://10.0.0.2:2380");
         assert_eq!(found.members, ["0=http://a.example.com:2380", "me=http://b.example.com:2380"]);
         assert_eq!(found.problems.len(), 1, "nothing is said of TLS: {:?}", found.problems);
+    }
+
+    #[test]
+    fn a_member_is_not_left_out_because_no_server_answers() {
+        assert_eq!(ask("z", "http://10.0.0.1:2380").members, Vec::<String>::new());
     }
 
     #[test]
