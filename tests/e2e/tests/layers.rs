@@ -47,7 +47,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
         "crates/operations",
         &["discovery", "keysource", "snapshots", "batch", "backup", "incidents", "doctor", "survey"],
     ),
-    ("crates/server", &["config", "node", "peer", "rpc", "webpage", "ui", "traces"]),
+    ("crates/server", &["config", "node", "peer", "webpage", "rpc", "ui", "traces"]),
     (
         "crates/kubernetes",
         &[

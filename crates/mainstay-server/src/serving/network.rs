@@ -96,6 +96,7 @@ pub(crate) fn announce(listener: &rpc::Listener, bound: &rpc::Bound) {
 /// The configuration of a server. The caller adds its routes, the audit log and traces.
 pub(crate) fn rpc_config(
     network: &Network,
+    names: ui::Names,
     command_line: &[String],
     election_timeout: Duration,
     findings: &Arc<Findings>,
@@ -124,6 +125,7 @@ pub(crate) fn rpc_config(
             command_line: command_line.to_vec(),
             public_command_line: without_backup_settings(command_line),
             cors: network.cors.clone(),
+            names,
             host_whitelist: network.host_whitelist.clone(),
             gateway: network.gateway,
             gateway_cert_auth: network.gateway_cert_auth,

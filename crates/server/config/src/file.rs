@@ -271,7 +271,7 @@ mod tests {
                 ("default".into(), "zap".into()),
                 "{text}"
             );
-            assert_eq!((values.list("cors"), values.urls("listen-peer-urls").len()), (vec!["*".into()], 1));
+            assert_eq!((values.list("cors"), values.urls("listen-peer-urls").len()), (vec![], 1));
         }
     }
 

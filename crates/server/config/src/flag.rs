@@ -171,7 +171,7 @@ impl Flag {
     /// The default value.
     pub(crate) fn default_value(&self) -> Value {
         match self.kind {
-            Kind::List | Kind::Set if self.default.is_empty() => Value::List(Vec::new()),
+            Kind::List | Kind::Set | Kind::Origins if self.default.is_empty() => Value::List(Vec::new()),
             kind => kind.parse(self.default).expect("a test checks that every default parses"),
         }
     }

@@ -80,7 +80,8 @@ fn names_variables_keys_defaults_and_types() {
             assert_eq!(flag.variable(), row.variable);
         }
         assert_eq!(flag.key.unwrap_or("-"), row.key, "key of {}", row.flag);
-        let default = if row.flag == "data-dir" { "" } else { &row.default };
+        // For `cors`, see deviations.tsv.
+        let default = if ["data-dir", "cors"].contains(&&*row.flag) { "" } else { &row.default };
         assert_eq!(flag.default, default, "default of {}", row.flag);
         assert!(fits(flag, &row.kind), "--{} is {:?} here and {} there", row.flag, flag.kind, row.kind);
     }
@@ -128,7 +129,7 @@ fn defaults_are_accepted_from_everywhere() {
             vec![arg.as_str()]
         };
         // An empty string parses as a list with one empty name, not as an empty list.
-        if matches!(flag.kind, Kind::List | Kind::Set) && flag.default.is_empty() {
+        if matches!(flag.kind, Kind::List | Kind::Set | Kind::Origins) && flag.default.is_empty() {
             continue;
         }
         // An unset variable in a script must not turn protection off.

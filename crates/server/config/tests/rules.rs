@@ -292,10 +292,7 @@ fn settings_derived_from_defaults() {
     assert_eq!((settings.checks.corrupt_check, settings.auth.bcrypt_cost), (None, 10));
     assert_eq!((settings.log.level, settings.log.outputs), (LogLevel::Info, vec![LogOutput::Stderr]));
     assert_eq!((settings.limits.streams_max, settings.limits.request_bytes_max), (u32::MAX, 1_572_864));
-    assert_eq!(
-        (settings.listeners.cors, settings.listeners.host_whitelist),
-        (vec!["*".into()], vec!["*".into()])
-    );
+    assert_eq!((settings.listeners.cors, settings.listeners.host_whitelist), (vec![], vec!["*".into()]));
     assert_eq!(settings.cluster.learners_max, 1);
 }
 

@@ -119,8 +119,10 @@ pub struct Pages {
     pub command_line: Vec<String>,
     /// The same, without what is reserved for users who may read every key.
     pub public_command_line: Vec<String>,
-    /// `--cors`: allowed origins; `*` or an empty list allows all.
+    /// `--cors`: the other sites whose pages may call the member; `*` allows all.
     pub cors: Vec<String>,
+    /// The names under which a page is the member's own.
+    pub names: webpage::guard::Names,
     /// `--host-whitelist`: allowed hosts for plain HTTP; `*` or an empty list allows all.
     pub host_whitelist: Vec<String>,
     /// `--enable-grpc-gateway`: JSON under `/v3/`, for clients.

@@ -18,7 +18,7 @@ use serve::{Answer, Peer, RequestBody, Upgrade, whole};
 
 use self::guard::Extent;
 use crate::{
-    config::Notice,
+    config::{Notice, Pages},
     documents::Inbound,
     gateway::{
         self, InTime,
@@ -49,6 +49,10 @@ pub(crate) async fn answer(thread: Rc<Thread>, peer: Rc<Peer>, request: Request<
         && let Some(refusal) = refuse_host(&thread.common.pages.host_whitelist, &parts.headers)
     {
         return refusal.into();
+    }
+    if !admits_origin(&thread.common.pages, &peer, &parts) {
+        let text = "Requests from other sites are refused, unless --cors lists their origin.";
+        return error_page(StatusCode::FORBIDDEN, text).into();
     }
     route(thread, peer, parts, body).await
 }
@@ -241,8 +245,17 @@ fn host_name(host: &str) -> &str {
     }
 }
 
+/// A browser sends a form or opens a WebSocket without asking first, so to leave out the headers of CORS would not protect
+/// the store. Members send no `Origin` to each other.
+fn admits_origin(pages: &Pages, peer: &Peer, request: &Parts) -> bool {
+    let Some(origin) = request.headers.get(ORIGIN) else { return true };
+    let is_listed = pages.cors.iter().any(|allowed| allowed == "*" || origin == allowed);
+    Port::of(peer.traffic) != Port::Peer
+        && (is_listed || webpage::guard::is_from_own_page(&pages.names, peer.secure, request))
+}
+
 fn cors_headers(allowed: &[String], headers: &HeaderMap) -> HeaderMap {
-    let is_allowed = |origin: &str| allowed.is_empty() || allowed.iter().any(|a| a == "*" || a == origin);
+    let is_allowed = |origin: &str| allowed.iter().any(|a| a == "*" || a == origin);
     let origin = headers.get(ORIGIN);
     let answer = if is_allowed("*") {
         Some(HeaderValue::from_static("*"))

@@ -98,6 +98,7 @@ fn defaults() -> Config {
             command_line: vec![],
             public_command_line: Vec::new(),
             cors: vec!["*".into()],
+            names: Default::default(),
             host_whitelist: vec![],
             gateway: true,
             gateway_cert_auth: false,

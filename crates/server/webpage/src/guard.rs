@@ -90,6 +90,12 @@ fn own_origin(secure: bool, request: &Parts) -> String {
     format!("{}://{}", if secure { "https" } else { "http" }, host_of(request))
 }
 
+/// Whether a page that this member serves has made the request. A foreign name that resolves to the member does not count.
+pub fn is_from_own_page(names: &Names, secure: bool, request: &Parts) -> bool {
+    text(&request.headers, ORIGIN) == Some(&own_origin(secure, request))
+        && names.has(host_of(request), secure)
+}
+
 /// Leads a command to the address at which the browser has reached this member. Without it, a command that is copied from the
 /// page would go to the user's current context.
 pub fn cluster_of(secure: bool, request: &Parts) -> Cluster {

@@ -57,6 +57,7 @@ fn settings() -> rpc::Config {
             command_line: Vec::new(),
             public_command_line: Vec::new(),
             cors: Vec::new(),
+            names: Default::default(),
             host_whitelist: Vec::new(),
             gateway: false,
             gateway_cert_auth: false,

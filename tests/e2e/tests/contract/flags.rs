@@ -266,7 +266,9 @@ fn version_and_help() {
 fn defaults_are_in_the_help_text() {
     let help = run(&["--help"], &[]).stdout;
     for row in flag_rows() {
-        let line = format!("\n  --{} '{}'\n", row.cell("flag"), row.cell("default"));
+        // For `cors`, see deviations.tsv.
+        let default = if row.cell("flag") == "cors" { "" } else { row.cell("default") };
+        let line = format!("\n  --{} '{default}'\n", row.cell("flag"));
         assert!(help.contains(&line), "{line}");
     }
 }

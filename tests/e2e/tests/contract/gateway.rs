@@ -134,7 +134,7 @@ fn other_hosts() {
     assert_eq!(ask(&[("Host", "evil.example")]).status, 421);
     let answer = ask(&[("Origin", "http://a:80")]);
     assert_eq!((answer.status, answer.header("access-control-allow-origin")), (200, "http://a:80"));
-    assert_eq!(ask(&[("Origin", "http://b:80")]).header("access-control-allow-origin"), "");
+    assert_eq!(ask(&[("Origin", "http://b:80")]).status, 403);
 }
 
 /// A WebSocket, opened the way a browser opens it.

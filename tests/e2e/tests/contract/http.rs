@@ -31,6 +31,7 @@ e2e::cases! { KNOWN_GAPS;
         "GET /debug/events (client-http)",
     ];
     cors => "http" ["OPTIONS any (client-http)"];
+    other_sites_are_refused => "http" [];
     host_whitelist => "http" ["any any (client-http)"];
     grpc_beside_http => "http" ["POST gRPC (h2, content-type application/grpc) (client-grpc)"];
     content_subtypes => "http" ["POST gRPC (h2, content-type application/grpc) (client-grpc)"];
@@ -259,7 +260,7 @@ const HEADERS: &str = "accept, content-type, authorization";
 
 fn cors() {
     let allowed = |answer: &Answer| answer.header("access-control-allow-origin").to_owned();
-    let open = Server::shared();
+    let open = Server::start(&["--cors=*"]);
     for path in ["/", "/health", "/v3/kv/range"] {
         let answer = ask(&open, "OPTIONS", path, &[("Origin", "http://a")]);
         assert_eq!((answer.status, answer.text(), allowed(&answer).as_str()), (200, "", "*"), "{path}");
@@ -270,7 +271,36 @@ fn cors() {
     let picky = Server::start(&["--cors=http://a:80,http://b:80"]);
     let with = |origin| ask(&picky, "GET", "/version", &[("Origin", origin)]);
     assert_eq!((allowed(&with("http://b:80")).as_str(), with("http://b:80").status), ("http://b:80", 200));
-    assert_eq!((allowed(&with("http://c:80")).as_str(), with("http://c:80").status), ("", 200));
+    assert_eq!((allowed(&with("http://c:80")).as_str(), with("http://c:80").status), ("", 403));
+}
+
+fn other_sites_are_refused() {
+    let server = Server::start(&["--advertise-client-urls=http://db1.example:2379"]);
+    let put = |host, origin: Option<&str>| {
+        let headers: Vec<_> =
+            [("Host", host)].into_iter().chain(origin.map(|origin| ("Origin", origin))).collect();
+        let answer =
+            http1::request(server.address(), "POST", "/v3/kv/put", &headers, br#"{"key":"aw=="}"#).unwrap();
+        assert_eq!(answer.header("access-control-allow-origin"), "");
+        answer.status
+    };
+    for (host, origin) in [
+        ("localhost:2379", "http://site.example"),
+        ("localhost:2379", "http://localhost:8080"),
+        ("localhost:2379", "null"),
+        // DNS rebinding.
+        ("site.example:2379", "http://site.example:2379"),
+    ] {
+        assert_eq!(put(host, Some(origin)), 403, "{origin}");
+    }
+    assert_eq!(server.client().ok(range("k")).count, 0);
+    for host in ["localhost:2379", "127.0.0.1:2379", "db1.example:2379"] {
+        assert_eq!(put(host, Some(&format!("http://{host}"))), 200, "{host}");
+    }
+    assert_eq!(put("site.example:2379", None), 200);
+    let peer = server.listeners().peer.expect("it listens for members");
+    let members = http1::request(peer, "GET", "/members", &[("Origin", &format!("http://{peer}"))], b"");
+    assert_eq!(members.unwrap().status, 403);
 }
 
 fn host_whitelist() {

@@ -139,7 +139,8 @@ func TestSelf(t *testing.T) { compare(t, harness.MustEtcd(t, "3.7")) }
 func compare(t *testing.T, bin harness.Binary) { compareAll(t, bin, script()) }
 
 func compareAll(t *testing.T, bin harness.Binary, requests []request) {
-	args := []string{"--bcrypt-cost=4", "--host-whitelist=127.0.0.1"}
+	// The default of --cors is a deviation.
+	args := []string{"--bcrypt-cost=4", "--host-whitelist=127.0.0.1", "--cors=*"}
 	a := harness.Start(t, harness.MustEtcd(t, "3.7"), harness.Options{Args: args})
 	b := harness.Start(t, bin, harness.Options{Args: args})
 	awaitStorageVersion(t, a)

@@ -43,7 +43,8 @@ pub(super) struct Services<'a> {
 impl Services<'_> {
     fn plain(&self) -> rpc::Config {
         let counters = Arc::clone(&self.counters);
-        rpc_config(self.network, &self.setup.command_line, self.election_timeout, &self.findings, counters)
+        let (names, command_line) = (self.names.clone(), &self.setup.command_line);
+        rpc_config(self.network, names, command_line, self.election_timeout, &self.findings, counters)
     }
 
     /// For `--listen-metrics-urls`.

@@ -85,8 +85,8 @@ pub(super) const SECURITY: &[Flag] = &[
     Flag::new(
         "cors",
         Kind::Origins,
-        "*",
-        "Allowed origins of browsers, separated by commas; * for all.",
+        "",
+        "Origins of other sites whose pages may call the member, separated by commas; * for all.",
     ),
     Flag::new(
         "host-whitelist",
