@@ -174,10 +174,14 @@ fn etcd(args: &[String], run_server: RunServer) -> ExitCode {
     as_text(args, |args| etcd_of_text(args, run_server))
 }
 
+fn is_called_etcd(args: &[String]) -> bool {
+    args.first().is_none_or(|path| Path::new(path).file_name().is_some_and(|name| name == "etcd"))
+}
+
 /// The server's usage text, with the name by which the program was called.
 fn usage(args: &[String]) -> String {
     let mut text = config::usage().replace("are\n    then", "are then");
-    if args.first().is_some_and(|path| Path::new(path).file_name().is_none_or(|name| name != "etcd")) {
+    if !is_called_etcd(args) {
         text = text.replace("  etcd g", "  mainstay g").replace("  etcd ", "  mainstay server ");
         text.push_str(check::USAGE);
     }
@@ -207,7 +211,10 @@ fn etcd_of_text(args: &[String], run_server: RunServer) -> ExitCode {
         default_host: &config::default_host,
     };
     match config::load(&sources) {
-        Ok(Command::Start(settings)) => start(*settings, run_server),
+        Ok(Command::Start(mut settings)) => {
+            settings.cluster.majority_founds = is_called_etcd(args);
+            start(*settings, run_server)
+        }
         Ok(Command::Help) => {
             complain(&format!("{}\n", usage(args)));
             print(&format!("{}\n", cli::wrap_help(&config::flags_help())));

@@ -7,7 +7,7 @@ use std::{
 };
 
 use consensus::{Message, MessageKind};
-use node::{FoundingClaim, PeerAddress, Peers, SnapshotImage, Standing};
+use node::{FoundingClaim, LogSamples, PeerAddress, Peers, SnapshotImage, Standing};
 use types::MemberId;
 
 use crate::{
@@ -37,6 +37,7 @@ struct Post {
     announced: Option<Standing>,
     claimed: Option<FoundingClaim>,
     claims: BTreeMap<MemberId, Option<FoundingClaim>>,
+    samples: LogSamples,
     /// The round trip to each other member, and its standing.
     learned: BTreeMap<MemberId, (Duration, Option<Standing>)>,
     /// See [`Options::mixed`].
@@ -69,6 +70,11 @@ impl Endpoint {
     /// Member `id` has answered a request for its standing.
     pub(crate) fn learn(&self, id: MemberId, round_trip: Duration, standing: Option<Standing>) {
         self.post().learned.insert(id, (round_trip, standing));
+    }
+
+    /// What this member says about its log.
+    pub(crate) fn samples(&self) -> LogSamples {
+        self.post().samples.clone()
     }
 
     /// What this member says about its founding.
@@ -109,6 +115,10 @@ impl Peers for Endpoint {
 
     fn claim_founding(&self, claim: FoundingClaim) {
         self.post().claimed = Some(claim);
+    }
+
+    fn claim_log(&self, samples: &LogSamples) {
+        self.post().samples = samples.clone();
     }
 
     fn founding(&self, id: MemberId) -> Option<FoundingClaim> {

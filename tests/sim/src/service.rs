@@ -175,7 +175,7 @@ impl World {
         Ok(())
     }
 
-    /// The members tell each other their foundings. With two of them, the transport would split the cluster.
+    /// The members tell each other their foundings and samples of their logs. If they differed, the transport would split the cluster.
     fn compare_foundings(&mut self) -> Checked {
         // As in `peer`, what a member has heard may be some seconds old.
         for (one, other) in pairs(self.machines.len())
@@ -189,6 +189,10 @@ impl World {
             .into_iter()
             .map(|index| &self.machines[index])
             .filter(|machine| machine.life.is_some());
+        let logs: Vec<_> = running.clone().map(|machine| machine.endpoint.samples()).collect();
+        if let Some(index) = pairs(logs.len()).find_map(|(one, other)| logs[one].differ_at(&logs[other])) {
+            return violation(format!("the samples of two logs differ at index {index}: {logs:?}"));
+        }
         let known: BTreeSet<_> = running.filter_map(|machine| machine.endpoint.claimed()?.id()).collect();
         if known.len() > 1 {
             violation(format!("one cluster has several foundings: {known:?}"))

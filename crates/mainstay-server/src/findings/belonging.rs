@@ -47,13 +47,26 @@ impl Belonging {
 }
 
 fn of_rejection(own: MemberId, by: MemberId, rejection: &Rejection) -> Finding {
+    let choose = || {
+        advice!(
+            "delete and replace nothing yet. Stop the members, and compare their directories with `{}`. To keep the data of a minority, run that with its directories alone; otherwise move its directories away, and start it with --replace-lost-member",
+            mainstay!("recover plan DATA-DIR")
+        )
+    };
     let (kind, what, why, next, cure) = match rejection {
         Rejection::OtherFounding { own, theirs } => (
             Kind::OtherFounding,
             format!("member {by} belongs to founding {theirs} of the cluster, and this one to founding {own}"),
             "members that started with empty or restored directories have created the cluster again. The two hold different data and exchange none; the majority may be the side that has lost it",
-            advice!("delete and replace nothing yet. Stop the members, and compare their directories with `{}`. To keep the data of a minority, run that with its directories alone; otherwise move its directories away, and start it with --replace-lost-member", mainstay!("recover plan DATA-DIR")),
+            choose(),
             // Only a person can choose which data to give up.
+            Vec::new(),
+        ),
+        Rejection::OtherHistory { index } => (
+            Kind::OtherFounding,
+            format!("member {by} and this one have committed different entries, at index {index} or before"),
+            "a majority has started from old copies of its directories, and has gone on without the newer writes. The two sides hold different data and exchange none",
+            choose(),
             Vec::new(),
         ),
         Rejection::OtherOrigin { own, theirs } => (

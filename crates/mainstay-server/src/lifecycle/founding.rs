@@ -1,8 +1,8 @@
 //! Asks the other initial members before a member without a log creates a cluster. The same flags describe a
 //! first start and the start after a lost disk; only the other members can tell the two apart.
 //!
-//! Members that do not answer are usually ignored, because a new cluster must be able to start with any majority. If
-//! there is a sign of data loss, each of them must confirm that it has no data.
+//! Each of them must confirm that it has no data. Under the name `etcd`, where any majority can start a new cluster, members
+//! that do not answer are ignored unless there is a sign of data loss.
 
 use std::{
     collections::BTreeMap,
@@ -38,7 +38,7 @@ const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Why a member must ask all others before it creates a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
-    /// `--replace-lost-member` indicates that this member's data directory may have been lost.
+    /// This member's data directory may have been lost.
     MayBeLost,
     /// Another cluster is running, and may be about to shut down.
     Takeover,
@@ -120,7 +120,7 @@ pub(crate) fn confirm(
             let reasons: Vec<String> = open.iter().map(|(name, why)| format!("{name}: {why}")).collect();
             let advice = match doubt {
                 Doubt::MayBeLost => {
-                    "start them; to create a new cluster without them, leave out --replace-lost-member"
+                    "start them; to create a new cluster without them, leave them out of --initial-cluster, and add them later with --join"
                 }
                 Doubt::Takeover => {
                     "start with --replace-lost-member if this member has lost its data directory"

@@ -139,7 +139,7 @@ impl Prepared {
             let stopped = if stop.is_kill() { running.kill() } else { running.stop() };
             starting::closes(&settings, "closed etcd server");
             promotion.into_iter().for_each(Promotion::stop);
-            let stopped = superseded.into_inner().map_or(stopped, |why| Err(why.into()));
+            let stopped = superseded.into_inner().map_or(stopped, Err);
             let replaces = !is_stopped && settings.cluster.replace_lost_member;
             if replaces && stopped.as_ref().is_err_and(replace::would_help) {
                 lost = stopped.err();
@@ -228,7 +228,7 @@ fn start(
 
 /// Like [`start`], for a server that need not add itself to a cluster.
 fn start_as_member(
-    plan: Plan,
+    mut plan: Plan,
     setup: &Setup,
     settings: &Settings,
     lost: Option<anyhow::Error>,
@@ -237,16 +237,25 @@ fn start_as_member(
     if settings.cluster.replace_lost_member {
         return begin_or_replace(plan, setup, settings, lost, stop);
     }
+    let pause = |pause| stop.comes_within(pause);
     let node = plan.node.clone();
-    match begin(plan, setup, stop) {
-        Err(error) if Doubt::of(&error, settings) == Some(Doubt::Takeover) => {
-            match founding::confirm(&node, settings, Doubt::Takeover, |pause| stop.comes_within(pause))? {
-                Confirmed::New => begin(Plan { node: node.clone(), ..plan::plan(settings)? }, setup, stop),
-                Confirmed::NotNew => Err(error),
-                Confirmed::Stopped => Ok(None),
-            }
+    let again = |may_found| {
+        anyhow::Ok(Plan { node: node::Config { may_found, ..node.clone() }, ..plan::plan(settings)? })
+    };
+    plan.node.may_found = settings.cluster.majority_founds;
+    loop {
+        let error = match begin(plan, setup, stop) {
+            Err(error) => error,
+            started => return started,
+        };
+        let Some(doubt) = Doubt::of(&error, settings) else { return Err(error) };
+        match founding::confirm(&node, settings, doubt, pause)? {
+            Confirmed::New => return begin(again(true)?, setup, stop),
+            Confirmed::NotNew if doubt == Doubt::Takeover => return Err(error),
+            // The next start says what the others have, or finds the disk that was mounted meanwhile.
+            Confirmed::NotNew if !pause(PAUSE) => plan = again(false)?,
+            Confirmed::NotNew | Confirmed::Stopped => return Ok(None),
         }
-        started => started,
     }
 }
 

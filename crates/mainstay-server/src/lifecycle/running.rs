@@ -154,7 +154,7 @@ impl Running {
     }
 
     /// The reason to stop if another cluster has replaced this member's cluster.
-    pub(crate) fn superseded(&self) -> Option<replace::Lost> {
+    pub(crate) fn superseded(&self) -> Option<anyhow::Error> {
         self.lookout.as_ref()?.check(Phase::Serving)
     }
 

@@ -2,7 +2,7 @@
 //! member must stop in favor of that cluster.
 //!
 //! The mere presence of another cluster is no reason to stop: a server may have been started by mistake at the address
-//! of a member that is down.
+//! of a member that is down. Only a side that cannot have a quorum stops, so that it answers no reads beside the other.
 
 use std::{
     cell::Cell,
@@ -19,6 +19,9 @@ use crate::membership::replace::Lost;
 /// Interval between two warnings.
 const REMINDER: Duration = Duration::from_secs(30);
 
+/// A member that has had no leader for this long is not merely in an election.
+const LEADERLESS_AFTER: Duration = Duration::from_secs(10);
+
 /// How far the member's startup has progressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
@@ -32,6 +35,8 @@ pub(crate) struct Lookout {
     questions: Questions,
     /// The time of the last warning.
     warned: Cell<Option<Instant>>,
+    /// When the member was last seen to have a leader.
+    led_at: Cell<Instant>,
 }
 
 /// This member's own view of its cluster.
@@ -39,15 +44,42 @@ struct View {
     members: Vec<pb::Member>,
     /// Whether no key was ever written.
     is_empty: bool,
+    is_leaderless: bool,
 }
 
 impl Lookout {
     pub(crate) fn new(handle: NodeHandle, questions: Questions) -> Lookout {
-        Lookout { handle, questions, warned: Cell::default() }
+        Lookout { handle, questions, warned: Cell::default(), led_at: Cell::new(Instant::now()) }
     }
 
     /// Why this member must stop, if it must.
-    pub(crate) fn check(&self, phase: Phase) -> Option<Lost> {
+    pub(crate) fn check(&self, phase: Phase) -> Option<anyhow::Error> {
+        if self.handle.summary().leader().is_some() {
+            self.led_at.set(Instant::now());
+        }
+        // A starting member serves nothing, and its pages say why.
+        let outvoted = (phase == Phase::Serving).then(|| self.outvoted()).flatten();
+        outvoted.or_else(|| self.replaced(phase).map(Into::into))
+    }
+
+    /// Whether a majority holds other data. This is no [`Lost`]: this member may have the only right data, so it must
+    /// not replace itself.
+    fn outvoted(&self) -> Option<anyhow::Error> {
+        let mut rejections = self.questions.rejections();
+        rejections.retain(|(_, why)| why.is_about_data());
+        let (_, why) = rejections.first()?;
+        let mut voters = self.view()?.members;
+        voters.retain(|member| !member.is_learner);
+        let apart = voters.iter().filter(|member| rejections.iter().any(|(id, _)| id.0 == member.id)).count();
+        (2 * apart > voters.len()).then(|| {
+            anyhow::anyhow!(
+                "{apart} of {} voters hold other data than this member ({why}). Its files are unchanged, and may have the newest data: delete nothing before you have compared the directories with `mainstay recover plan DATA-DIR`",
+                voters.len()
+            )
+        })
+    }
+
+    fn replaced(&self, phase: Phase) -> Option<Lost> {
         let strangers = self.questions.strangers();
         let first = strangers.first()?;
         let view = self.view()?;
@@ -76,7 +108,8 @@ impl Lookout {
         let list = port.member_list(Caller::internal(), pb::MemberListRequest { linearizable: false });
         let members = port.block_on(list).ok()?.members;
         let status = port.block_on(port.status(Caller::internal(), pb::StatusRequest {})).ok()?;
-        Some(View { members, is_empty: status.header?.revision <= 1 })
+        let is_leaderless = self.led_at.get().elapsed() >= LEADERLESS_AFTER;
+        Some(View { members, is_empty: status.header?.revision <= 1, is_leaderless })
     }
 }
 
@@ -87,8 +120,8 @@ fn reason(stranger: &Stranger, view: &View, phase: Phase) -> Option<&'static str
         member.id == stranger.expected.0 && !member.name.is_empty() && member.client_ur_ls.is_empty()
     };
     let founded_without_it = view.members.iter().any(is_absent);
-    // A cluster that serves clients keeps doing so, unless it was created without the member that held the data.
-    if stranger.is_successor && (phase == Phase::Starting || founded_without_it) {
+    // A cluster with a quorum keeps serving, unless it was created without the member that held the data.
+    if stranger.is_successor && (phase == Phase::Starting || view.is_leaderless || founded_without_it) {
         Some("which was restored or recovered from this member's cluster and has replaced it")
     } else if founded_without_it && view.is_empty {
         Some("while this cluster is empty and was created without that member")
@@ -119,8 +152,11 @@ mod tests {
             let member = pb::Member { id: 7, name: "a".into(), client_ur_ls, ..pb::Member::default() };
             let stranger =
                 Stranger { expected: MemberId(7), url: String::new(), cluster: ClusterId(1), is_successor };
-            let found = reason(&stranger, &View { members: vec![member], is_empty }, phase);
+            let mut view = View { members: vec![member], is_empty, is_leaderless: false };
+            let found = reason(&stranger, &view, phase);
             assert_eq!(found.is_some(), stops, "{is_successor} {has_run} {is_empty} {phase:?}");
+            view.is_leaderless = true;
+            assert_eq!(reason(&stranger, &view, phase).is_some(), stops || is_successor);
         }
     }
 }

@@ -62,7 +62,7 @@ table! {
     CatchUpLimited "catch-up-limited" Alerts "a member gets one database after another, because the writes during a transfer exceed [the leader's memory for them](limits.md#memory)";
     WrongPeerUrl "wrong-peer-url" Alerts "the cluster lists a member at other peer URLs than it advertises";
     MemberRefused "member-refused" AlertsIfLasting "the others send a member no messages, because they do not reach it at its peer URL";
-    OtherFounding "other-founding" Alerts "members have [created the cluster again](recover.md#two-clusters), and others still have the earlier one";
+    OtherFounding "other-founding" Alerts "members have [created the cluster again](recover.md#two-clusters), or gone on from old copies, and others still have the earlier data";
     JoinIgnored "join-ignored" Alerts "`--join` names another cluster than the data directory belongs to";
     Corrupt "corrupt" Alerts "members hold different data";
     DatabaseFull "database-full" Alerts "a database has reached its quota, and writes are refused";

@@ -479,6 +479,9 @@ fn assemble(
     let Opened { wal, mut db, mut state, metadata, start, hard_state, mut entries, report, joined } = opened;
     let committed = &entries[..entries.partition_point(|entry| entry.index <= hard_state.commit)];
     let founding = claim::at_start(&config, &*disk, metadata, &state, committed)?;
+    // If etcd has written the database, it may also have run on a restored log, beside the old files of this member.
+    let stored_for = founding.id().filter(|_| !db.has_unstored_checksums());
+    let samples = claim::samples(&config, &*disk, metadata, stored_for, (start.index, start.term), committed);
     let owners_file = OwnersFile::new(&config, Arc::clone(&disk));
     let lease_owners = owners_file.load(&state);
     checksums::store(&config, &*disk, &mut db, &mut state)?;
@@ -542,6 +545,7 @@ fn assemble(
     let handle = NodeHandle::new(Arc::clone(&inbox), Arc::clone(&summary));
     let peers = connect(handle.clone()).map_err(BootError::Peers)?;
     peers.claim_founding(founding);
+    peers.claim_log(&samples);
     let (published, published_receiver) = sync_channel(1);
     let snap_dir = config.snap_dir();
     let keys = cipher::keys_of(&*disk);
@@ -559,6 +563,7 @@ fn assemble(
         last_snapshot,
         log_bytes,
         founding,
+        samples,
         lease_owners,
         log: Worker::default(),
         backend: Worker::default(),

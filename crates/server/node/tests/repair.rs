@@ -228,7 +228,7 @@ fn log_and_database_at_once() {
 fn a_lost_tail_of_the_log_without_its_names_is_refused() {
     let mut hurt = Hurt::new(false, false);
     let log = hurt.file(".wal");
-    let rows = hurt.file(".rows");
+    let rows = hurt.file(".wal.rows");
     let len = used(&hurt.victim.disk, &log);
     let refused = hurt.start_damaged(|disk| {
         disk.damage(&log, |bytes| bytes[len / 2..len / 2 + 9].fill(0xff)).unwrap();

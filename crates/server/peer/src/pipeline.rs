@@ -16,7 +16,6 @@ use crate::{
     compat::{self, CLUSTER_ID, Mismatch},
     config::Config,
     dial::{Link, refusal},
-    founding,
     peer::Peer,
     shared::Shared,
     wire::{encode_message, message_len},
@@ -103,10 +102,10 @@ pub(crate) fn request(
     content: &str,
     body: Body,
 ) -> Result<Request<Body>, io::Error> {
-    let request = Request::post(path)
-        .header(CONTENT_TYPE, content)
-        .header(founding::HEADER, shared.founding.claim().to_string());
-    compat::introduce(&shared.config, request).body(body).map_err(io::Error::other)
+    let request = Request::post(path).header(CONTENT_TYPE, content);
+    let mut request = compat::introduce(&shared.config, request).body(body).map_err(io::Error::other)?;
+    shared.founding.add_to(request.headers_mut());
+    Ok(request)
 }
 
 /// Checks whether the answer confirms that the message was accepted.

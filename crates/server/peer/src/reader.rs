@@ -10,7 +10,7 @@ use std::{
 };
 
 use http::{Request, StatusCode};
-use node::{FoundingClaim, PeerInput};
+use node::PeerInput;
 use telemetry::log;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -40,7 +40,7 @@ const REASON_CHARS_MAX: usize = 300;
 const BATCH_BYTES: usize = 256 << 10;
 
 /// A stream, and what its writer has said about its founding.
-type Opened = (Download, Option<FoundingClaim>);
+type Opened = (Download, founding::Claims);
 
 /// Why a stream could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -151,11 +151,12 @@ async fn dial(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result
     if !matches!(result, Err(DialError::Mismatch(Mismatch::Cluster))) {
         peer.set_stranger(None);
     }
-    peer.status.set_rejection(if let Err(DialError::Rejected(why)) = &result {
-        Some(why.clone())
-    } else {
-        None
-    });
+    match &result {
+        Err(DialError::Rejected(why)) => peer.status.set_rejection(Some(why.clone())),
+        // Otherwise it would look like a dead member, whose replacement gives up its data.
+        Err(_) if peer.status.rejection().is_some_and(|why| why.is_about_data()) => {}
+        _ => peer.status.set_rejection(None),
+    }
     if result.is_err() {
         peer.picker.unreachable(url);
     }
@@ -166,9 +167,9 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
     let local = shared.config.id;
     let request = Request::get(format!("{}/{local}", stream.path())).header(RAFT_TO, peer.id.to_string());
     let request = request.header(compat::PROOF, shared.config.secret.proof(peer.id));
-    let request = request.header(founding::HEADER, shared.founding.claim().to_string());
     let asked_at = std::time::Instant::now();
-    let request = compat::introduce(&shared.config, request).body(()).map_err(io::Error::other)?;
+    let mut request = compat::introduce(&shared.config, request).body(()).map_err(io::Error::other)?;
+    shared.founding.add_to(request.headers_mut());
     let response = Download::begin(&shared.dialer, url, &request).await?;
     if response.status() == StatusCode::FORBIDDEN {
         let why = response
@@ -181,8 +182,8 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
             .collect();
         return Err(DialError::Rejected(Rejection::Unconfirmed(why)));
     }
-    let claim = founding::claim_in(response.headers());
-    if let Some(conflict) = shared.founding.conflict(claim)
+    let mut claim = founding::Claims::of(response.headers());
+    if let Some(conflict) = shared.founding.conflict(&mut claim)
         && response.status() != StatusCode::GONE
         && compat::text(response.headers(), CLUSTER_ID) == shared.config.cluster.to_string()
     {
@@ -197,7 +198,7 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
             let is_mainstay = head.headers.contains_key(compat::FAILOVER);
             peer.status.set_legacy_tokens(is_mainstay && !head.headers.contains_key(compat::ETCD_TOKENS));
             peer.status.opened(stream, is_mainstay);
-            peer.status.set_founding(claim, asked_at);
+            peer.status.set_founding(claim.founding, asked_at);
             Ok((body, claim))
         }
         StatusCode::GONE => Err(DialError::Removed),
@@ -248,7 +249,7 @@ impl Decoder {
     }
 }
 
-async fn read(shared: &Shared, peer: &Peer, stream: Stream, (mut body, claim): Opened) -> Ended {
+async fn read(shared: &Shared, peer: &Peer, stream: Stream, (mut body, mut claim): Opened) -> Ended {
     let mut decoder = match stream {
         Stream::MsgApp => Decoder::MsgApp(MsgAppDecoder::new(shared.config.id.0, peer.id.0)),
         Stream::Message => Decoder::Message(Framed::new(MESSAGE_BYTES_MAX)),
@@ -286,7 +287,7 @@ async fn read(shared: &Shared, peer: &Peer, stream: Stream, (mut body, claim): O
             Poll::Ready(None)
         })
         .await;
-        if shared.founding.differs_from(claim) {
+        if shared.founding.differs_from(&mut claim) {
             return Ended::OtherFounding;
         }
         // A request to an old address can fail long after the streams were opened, and mark the peer inactive. The

@@ -23,7 +23,22 @@ pub enum Rejection {
         /// That of the other.
         theirs: Origin,
     },
+    /// Some members have gone on from old copies of their directories.
+    #[error(
+        "the two members have committed different entries, at index {index} or before, so they exchange no data"
+    )]
+    OtherHistory {
+        /// The logs differ at this index or before.
+        index: u64,
+    },
     /// The guard of its peer port does not take this one for a member. Holds the reason that it gives.
     #[error("it cannot confirm that this is a member: {0}")]
     Unconfirmed(String),
+}
+
+impl Rejection {
+    /// Whether the two members hold different data. That stays so while the other one is down.
+    pub fn is_about_data(&self) -> bool {
+        !matches!(self, Rejection::Unconfirmed(_))
+    }
 }

@@ -144,7 +144,7 @@ impl Server {
         if page.status() != StatusCode::METHOD_NOT_ALLOWED {
             let cluster = HeaderValue::from_str(&self.shared.config.cluster.to_string());
             page.headers_mut().insert(CLUSTER_ID, cluster.expect("digits are plain"));
-            founding::add(self.shared.founding.claim(), page.headers_mut());
+            self.shared.founding.add_to(page.headers_mut());
         }
         page
     }
@@ -160,7 +160,7 @@ impl Server {
     }
 
     fn check_founding(&self, head: &Parts) -> Result<(), Refusal> {
-        if self.shared.founding.differs_from(founding::claim_in(&head.headers)) {
+        if self.shared.founding.differs_from(&mut founding::Claims::of(&head.headers)) {
             return Err(refuse(StatusCode::PRECONDITION_FAILED, founding::MISMATCH));
         }
         Ok(())
@@ -169,7 +169,8 @@ impl Server {
     fn stream(&self, head: &Parts) -> Response<Body> {
         let page = match self.dialer_of(head) {
             Ok((peer, stream)) => Response::new(
-                Writing::begin(&self.shared, peer, stream, founding::claim_in(&head.headers)).boxed_unsync(),
+                Writing::begin(&self.shared, peer, stream, founding::Claims::of(&head.headers))
+                    .boxed_unsync(),
             ),
             Err(refusal) => refusal.page(),
         };

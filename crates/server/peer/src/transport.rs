@@ -141,6 +141,10 @@ impl Peers for Transport {
         self.shared.founding.set(claim);
     }
 
+    fn claim_log(&self, samples: &node::LogSamples) {
+        self.shared.founding.set_samples(samples);
+    }
+
     fn founding(&self, id: MemberId) -> Option<FoundingClaim> {
         self.shared.peer(id.0)?.status.founding()
     }

@@ -10,12 +10,12 @@ use std::{
 use bytes::{Bytes, BytesMut};
 use consensus::Message;
 use hyper::body::{Body, Frame, SizeHint};
-use node::FoundingClaim;
 use telemetry::{log, metrics};
 use tokio::time::{Interval, MissedTickBehavior, interval_at};
 
 use crate::{
     READ_TIMEOUT, Stream,
+    founding::Claims,
     peer::Peer,
     shared::Shared,
     wire::{MsgAppEncoder, encode_framed, encode_framed_heartbeat},
@@ -54,7 +54,7 @@ pub(crate) struct Writing {
     peer: Arc<Peer>,
     stream: Stream,
     /// What the receiver said when it dialed.
-    founding: Option<FoundingClaim>,
+    founding: Claims,
     holder: u64,
     encoder: Encoder,
     buffer: BytesMut,
@@ -63,12 +63,7 @@ pub(crate) struct Writing {
 }
 
 impl Writing {
-    pub(crate) fn begin(
-        shared: &Arc<Shared>,
-        peer: Arc<Peer>,
-        stream: Stream,
-        founding: Option<FoundingClaim>,
-    ) -> Writing {
+    pub(crate) fn begin(shared: &Arc<Shared>, peer: Arc<Peer>, stream: Stream, founding: Claims) -> Writing {
         let (holder, replaced) = peer.queue(stream).attach();
         let local = shared.config.id.to_string();
         let remote = peer.id.to_string();
@@ -115,7 +110,7 @@ impl Body for Writing {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         let this = self.get_mut();
-        if this.shared.founding.differs_from(this.founding) {
+        if this.shared.founding.differs_from(&mut this.founding) {
             return Poll::Ready(None);
         }
         let piece = &mut this.buffer;

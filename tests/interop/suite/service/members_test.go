@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -27,6 +28,74 @@ func killAll(c *harness.Cluster) {
 	}
 }
 
+// asEtcd makes the next start of these members one under the name etcd, where a majority creates a cluster.
+func asEtcd(t *testing.T, members ...*harness.Server) {
+	for _, s := range members {
+		s.Bin = harness.Binary{Label: s.Bin.Label, Path: harness.OurCtl(t, "etcd")}
+	}
+}
+
+// Two members come back empty, and serve nothing before the third has said that it has no data either.
+func TestEmptyMajorityWaits(t *testing.T) {
+	c := three(t)
+	put(t, c.Members[2].Client(t), "old/a", 1)
+	check(t, c.Members[2].Stop())
+	killAll(c)
+	for i := range 2 {
+		check(t, os.RemoveAll(c.Members[i].DataDir))
+		awaitLog(t, c.Respawn(i), "will not create a cluster while other members may have data")
+	}
+	c.Respawn(2)
+	for _, s := range c.Members[:2] {
+		awaitExit(t, s, "has already been bootstrapped")
+	}
+}
+
+// Two members go on from old copies, in the same term as the writes that only the third has. Each side keeps its keys.
+func TestMajorityFromOldCopies(t *testing.T) {
+	t.Parallel()
+	for name, isRunning := range map[string]bool{"it returns": false, "it was paused": true} {
+		t.Run(name, func(t *testing.T) {
+			c := three(t, "--replace-lost-member", "--snapshot-count=100", "--snapshot-catchup-entries=5")
+			killAll(c)
+			for _, s := range c.Members[:2] {
+				check(t, exec.Command("cp", "-a", "--sparse=always", s.DataDir, s.DataDir+".old").Run())
+			}
+			awaitServing(t, c.Respawn(0), c.Respawn(1), c.Respawn(2))
+			newest := c.Members[2]
+			put(t, newest.Client(t), "new/a", 1)
+			if isRunning {
+				newest.Signal(syscall.SIGSTOP)
+			} else {
+				check(t, newest.Stop())
+			}
+			for _, s := range c.Members[:2] {
+				s.Kill()
+				check(t, os.RemoveAll(s.DataDir))
+				check(t, os.Rename(s.DataDir+".old", s.DataDir))
+			}
+			awaitServing(t, c.Respawn(0), c.Respawn(1))
+			// So many that the leader would replace the database of the third.
+			for client, i := c.Members[0].Client(t), 0; i < 250; i++ {
+				put(t, client, "old/a", 1)
+			}
+			if isRunning {
+				newest.Signal(syscall.SIGCONT)
+				awaitExit(t, newest, "2 of 3 voters hold other data")
+			}
+			newest = c.Respawn(2)
+			awaitPage(t, newest, "/mainstay/findings", "have committed different entries")
+			awaitPage(t, c.Members[0], "/mainstay/findings", "other-founding")
+			newest.Kill()
+			failsWith(t, "have committed different entries", "doctor", "--endpoints", c.Members[0].Addr)
+			killAll(c)
+			awaitServing(t, c.Respawn(2, "--force-new-cluster"))
+			wantKeys(t, c.Members[2], "new/", 1)
+			wantKeys(t, c.Members[2], "old/", 0)
+		})
+	}
+}
+
 // Two members come back empty. Whichever log is longer, each side keeps its keys.
 func TestSecondFounding(t *testing.T) {
 	t.Parallel()
@@ -46,6 +115,7 @@ func TestSecondFounding(t *testing.T) {
 			// Those who know only etcd leave Mainstay's own files.
 			check(t, os.RemoveAll(filepath.Join(c.Members[1].DataDir, "member/wal")))
 			check(t, os.RemoveAll(filepath.Join(c.Members[1].DataDir, "member/snap")))
+			asEtcd(t, c.Members[:2]...)
 			awaitServing(t, c.Respawn(0), c.Respawn(1))
 			write(c.Members[0], "new/", writes)
 
@@ -74,6 +144,7 @@ func TestForcedStartEndsSecondFounding(t *testing.T) {
 	killAll(c)
 	check(t, os.RemoveAll(c.Members[1].DataDir))
 	check(t, os.RemoveAll(c.Members[2].DataDir))
+	asEtcd(t, c.Members[1:]...)
 	awaitServing(t, c.Respawn(1), c.Respawn(2))
 	awaitServing(t, c.Respawn(0, "--force-new-cluster"))
 	awaitExit(t, c.Members[1], "permanently removed")

@@ -261,7 +261,7 @@ fn await_publication(
     loop {
         let is_published = member.wait_published(WATCH_INTERVAL);
         if let Some(lost) = lookout.and_then(|lookout| lookout.check(Phase::Starting)) {
-            return Err(Interruption::Failed(lost.into()));
+            return Err(Interruption::Failed(lost));
         }
         if is_published {
             return Ok(());

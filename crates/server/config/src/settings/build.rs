@@ -273,6 +273,7 @@ fn cluster(
         strict_reconfig_check: values.bool("strict-reconfig-check"),
         join,
         replace_lost_member: values.bool("replace-lost-member"),
+        majority_founds: true,
         learners_max: usize::try_from(values.signed("max-learners")).unwrap_or(0),
     }
 }

@@ -25,6 +25,8 @@ pub struct Cluster {
     pub join: Vec<String>,
     /// Whether a member that has lost its log asks the other members to replace it.
     pub replace_lost_member: bool,
+    /// Whether a majority of the initial members may create the cluster without the others, as in etcd. It has no flag.
+    pub majority_founds: bool,
     /// Maximum number of learners in the cluster.
     pub learners_max: usize,
 }

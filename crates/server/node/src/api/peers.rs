@@ -10,7 +10,7 @@ use std::{
 use consensus::Message;
 use types::MemberId;
 
-use crate::{api::SnapshotImage, founding_id::FoundingClaim, standing::Standing};
+use crate::{api::SnapshotImage, founding_id::FoundingClaim, log_samples::LogSamples, standing::Standing};
 
 /// Another member and its addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +45,9 @@ pub trait Peers: Send {
 
     /// Tells the other members of this one's founding. From now on, nothing is exchanged with those of another.
     fn claim_founding(&self, _claim: FoundingClaim) {}
+
+    /// Tells the other members what this one has committed. Nothing is exchanged with those that have committed something else.
+    fn claim_log(&self, _samples: &LogSamples) {}
 
     /// What another member has said about its founding within the last eight seconds, while it was connected.
     fn founding(&self, _id: MemberId) -> Option<FoundingClaim> {

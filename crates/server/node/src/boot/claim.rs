@@ -1,4 +1,4 @@
-//! What a starting member says about its founding.
+//! What a starting member says about its founding and its log.
 
 use std::io::ErrorKind;
 
@@ -11,6 +11,7 @@ use crate::{
     boot_error::BootError,
     config::Config,
     founding_id::{self, FoundingClaim, FoundingId, Origin},
+    log_samples::LogSamples,
 };
 
 /// `committed` are the committed entries of the log.
@@ -37,6 +38,19 @@ pub(super) fn at_start(
     // The file remains if only etcd's directories were emptied or restored.
     set_awaited(config, disk, None)?;
     Ok(FoundingClaim::before_first_publication(state, has_log))
+}
+
+/// `stored_for` is the founding whose file of samples may be used.
+pub(super) fn samples(
+    config: &Config,
+    disk: &dyn Disk,
+    owner: Metadata,
+    stored_for: Option<FoundingId>,
+    (index, term): (u64, u64),
+    committed: &[Entry],
+) -> LogSamples {
+    let stored = stored_for.and_then(|founding| LogSamples::load(&config.side_dir(), disk, founding, owner));
+    LogSamples::at_start(stored, &Entry { index, term, ..Entry::default() }, committed)
 }
 
 /// The origin of the restored member whose database a member with an empty log waits for. With that origin, the member

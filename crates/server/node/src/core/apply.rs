@@ -144,6 +144,7 @@ impl Core {
                         &mut self.persist.lease_owners,
                         self.local.now,
                     );
+                    self.founding.sample(entry);
                     if self.founding.is_pending() {
                         self.pass_founding(Some(entry));
                     }

@@ -19,6 +19,7 @@ use types::{
 use super::{Core, contact::Contact};
 use crate::{
     founding_id::{self, FoundingClaim, FoundingId, Origin},
+    log_samples::{self, LogSamples},
     space::Level,
 };
 
@@ -31,11 +32,22 @@ pub(super) struct Founding {
     claim: FoundingClaim,
     /// All members, and since when each has said that it has no identity.
     unanimous: Option<(Vec<MemberId>, Moment)>,
+    /// They keep apart two histories of one founding.
+    samples: LogSamples,
+    /// The last index of the samples that the transport has.
+    claimed_index: u64,
+    is_file_stale: bool,
 }
 
 impl Founding {
-    pub(super) fn new(claim: FoundingClaim) -> Founding {
-        Founding { claim, unanimous: None }
+    pub(super) fn new(claim: FoundingClaim, samples: LogSamples) -> Founding {
+        Founding { claim, unanimous: None, claimed_index: samples.last_index(), samples, is_file_stale: true }
+    }
+
+    /// Must be called for each applied entry.
+    #[inline]
+    pub(super) fn sample(&mut self, entry: &Entry) {
+        self.is_file_stale |= self.samples.add(entry);
     }
 
     #[inline]
@@ -109,6 +121,23 @@ impl Core {
             && self.persist.gauge().level() == Level::Ample
         {
             self.claim_founding(FoundingClaim::Known(id));
+        }
+    }
+
+    /// Must be called regularly.
+    pub(super) fn claim_log(&mut self) {
+        let Founding { claim, samples, claimed_index, is_file_stale, .. } = &mut self.founding;
+        if std::mem::replace(claimed_index, samples.last_index()) != samples.last_index() {
+            self.peers.claim_log(samples);
+        }
+        if let Some(id) = claim.id()
+            && self.persist.gauge().level() == Level::Ample
+            && std::mem::take(is_file_stale)
+        {
+            let local = &self.local;
+            let owner = wal::Metadata { node_id: local.member_id, cluster_id: local.cluster_id };
+            let path = local.config.side_dir().join(log_samples::FILE_NAME);
+            self.journal.save_note(path, samples.file_text(id, owner));
         }
     }
 

@@ -112,6 +112,7 @@ impl Core {
         self.continue_rotation();
         self.make_readers_yield();
         self.find_founding();
+        self.claim_log();
     }
 
     /// Adapts the storage version to the cluster version. On the leader, also proposes the next cluster
