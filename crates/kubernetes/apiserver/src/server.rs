@@ -88,6 +88,9 @@ pub enum StartError {
     /// The store cannot be read.
     #[error("the store cannot be read: {0}")]
     Store(String),
+    /// The store belongs to an older release of Kubernetes.
+    #[error("{0}")]
+    Release(String),
     /// The caller has interrupted the wait for the store.
     #[error("interrupted")]
     Interrupted,
@@ -448,8 +451,11 @@ fn begin(
         let engine = match engine {
             Ok(engine) => Arc::new(engine),
             // The starting thread waits for the result.
-            Err(error) => return drop(opened.send(Err(error))),
+            Err(error) => return drop(opened.send(Err(StartError::Store(error.to_string())))),
         };
+        if let Some(why) = check::cluster::refuse_unnamed(&engine) {
+            return drop(opened.send(Err(StartError::Release(why))));
+        }
         // Both indexes read all pods. They are built up front, because every kubelet request would otherwise wait for
         // them.
         if engine.access.authorizers.nodes.is_some() {
@@ -484,7 +490,7 @@ fn begin(
     loop {
         match wait.recv_timeout(SIGNAL_PAUSE) {
             Ok(Ok(engine)) => return Ok((engine, stop, background)),
-            Ok(Err(error)) => return Err(StartError::Store(error.to_string())),
+            Ok(Err(error)) => return Err(error),
             Err(mpsc::RecvTimeoutError::Timeout) if is_interrupted() => return Err(StartError::Interrupted),
             Err(mpsc::RecvTimeoutError::Timeout) => {}
             Err(mpsc::RecvTimeoutError::Disconnected) => {

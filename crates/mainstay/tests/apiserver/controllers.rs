@@ -202,3 +202,34 @@ fn a_variable_turns_the_controllers_of_kube_apiserver_on() {
     let api = api.ready();
     until(|| is_gone(&api, "dependent").filter(|()| api.get(account).0 == 200));
 }
+
+#[test]
+fn kube_apiserver_does_not_take_an_older_store_for_its_own_release() {
+    let start = |dir: &std::path::Path, release: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mainstay"));
+        starter::child::end_with_parent(&mut command).arg0("kube-apiserver").current_dir(dir);
+        command.env("MAINSTAY_KUBERNETES_VERSION", release).stdout(Stdio::piped());
+        command.args([
+            "--bind-address=127.0.0.1",
+            "--secure-port=0",
+            "--data-dir=data",
+            "--write-kubeconfig=config",
+            "--authorization-mode=RBAC",
+        ]);
+        command
+    };
+    let serve = |dir: tempfile::TempDir, release: &str| {
+        let child = start(dir.path(), release).spawn().unwrap();
+        let mut api = Api { child, address: String::new(), dir, flags: Vec::new() }.ready();
+        api.stop();
+        std::mem::replace(&mut api.dir, tempfile::tempdir().unwrap())
+    };
+    let mut dir = tempfile::tempdir().unwrap();
+    for older in ["1.34", "1.36"] {
+        dir = serve(dir, older);
+        let refused = start(dir.path(), "").output().unwrap();
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(!refused.status.success() && said.contains("release is not named"), "{older}: {said}");
+    }
+    serve(serve(dir, "1.37"), "");
+}

@@ -75,7 +75,7 @@ func (c cluster) expect(text, input string, args ...string) {
 // replace changes the image in a manifest, and waits until its program serves.
 func (c cluster) replace(name, program string) {
 	image := "node.test/" + name + ":" + filepath.Base(program)
-	c.ImportAs(image, name, program)
+	c.Import(image, node.Process{Env: []string{"MAINSTAY_KUBERNETES_VERSION=" + node.Version}}, c.Program("usr/local/bin/"+name, program))
 	// The kubelet would mistake a temporary file in the manifest directory for another manifest.
 	c.Node.Run("sh", "-c", `sed "s|image: .*|image: $0|" "$1" >/etc/kubernetes/new && mv /etc/kubernetes/new "$1"`, image, manifest(name))
 	c.Await(image, func() error {

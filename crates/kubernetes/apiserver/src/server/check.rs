@@ -2,7 +2,7 @@
 //! and writes neither to the store nor to the files that the flags name.
 
 mod calls;
-mod cluster;
+pub(super) mod cluster;
 mod differences;
 mod flags;
 mod objects;

@@ -15,9 +15,11 @@ use crate::{
     engine::{Engine, shared_addresses, stored_port_range},
     findings,
     memory::stored,
+    settings::Program,
 };
 
 const SAME_FLAG: &str = "give the flag as the running server has it";
+const NAME_RELEASE: &str = "set --kubernetes-version or MAINSTAY_KUBERNETES_VERSION to the server's version in `kubectl version`, also for the start";
 
 pub(super) async fn check(engine: &Engine, report: &mut Report) {
     for store in engine.store.all() {
@@ -75,17 +77,39 @@ fn default_rights(release: &Release) -> BTreeSet<String> {
         .collect()
 }
 
+fn stored_rights(engine: &Engine) -> BTreeSet<String> {
+    let roles = readable(engine, "rbac.authorization.k8s.io", "clusterroles");
+    roles.iter().flat_map(|role| rights(name(role), role)).collect()
+}
+
+/// Why a server that stands in for kube-apiserver must not start without the name of its release. It would give an older
+/// cluster the roles of the newest one, and they would stay after a rollback. So the store must be new, or have all that later
+/// releases have added.
+pub(crate) fn refuse_unnamed(engine: &Engine) -> Option<String> {
+    if engine.settings.program != Program::Kubernetes || engine.settings.release.is_named {
+        return None;
+    }
+    let stored = Some(stored_rights(engine)).filter(|stored| !stored.is_empty())?;
+    let oldest = release::versions().find_map(|version| Release::of(version).ok())?;
+    let added = &default_rights(Release::current()) - &default_rights(&oldest);
+    let own = Release::current().minor();
+    (!added.is_subset(&stored)).then(|| {
+        format!("the cluster's release is not named, and its store lacks default roles of 1.{own}, which this server would add: {NAME_RELEASE}")
+    })
+}
+
 /// No key names the release of a cluster, so the operator must. The default roles can refute a release that is too new:
 /// most releases add rights to them. Gates withhold a few, so the majority counts. Returns whether the release is plausible.
 fn check_release(engine: &Engine, report: &mut Report) -> bool {
-    const CURE: &str = "set --kubernetes-version or MAINSTAY_KUBERNETES_VERSION to the server's version in `kubectl version`, also for the start";
     let own = Release::current().minor();
     if !engine.settings.release.is_named {
-        report.problem(format!("the cluster's release is not named, so this server would be 1.{own}"), CURE);
+        report.problem(
+            format!("the cluster's release is not named, so this server would be 1.{own}"),
+            NAME_RELEASE,
+        );
         return false;
     }
-    let roles = readable(engine, "rbac.authorization.k8s.io", "clusterroles");
-    let stored: BTreeSet<String> = roles.iter().flat_map(|role| rights(name(role), role)).collect();
+    let stored = stored_rights(engine);
     let releases = release::versions().filter_map(|version| Release::of(version).ok());
     let releases: Vec<Release> = releases.filter(|release| release.minor() <= own).collect();
     let has_not_run = |pair: &&[Release]| {
@@ -98,7 +122,7 @@ fn check_release(engine: &Engine, report: &mut Report) -> bool {
             "this server would be 1.{own}, but the cluster lacks the default roles of 1.{}",
             pair[1].minor()
         ),
-        CURE,
+        NAME_RELEASE,
     );
     false
 }
