@@ -11,6 +11,10 @@ use std::{
 
 use advice::{advice, mainstay};
 use config::certs_dir::AUTHORITY;
+use pkcs8::{
+    AlgorithmIdentifierRef, ObjectIdentifier, PrivateKeyInfo,
+    der::{Encode, asn1::AnyRef},
+};
 use rcgen::KeyPair;
 use rustls_pki_types::PrivateKeyDer;
 use tls::issued::serial;
@@ -23,8 +27,8 @@ pub(super) const SECRET: u32 = 0o600;
 /// The mode of certificates, which are public.
 const PUBLIC: u32 = 0o644;
 
-/// The remedy for a key that is not in PKCS#8.
-const CONVERT: &str = "`openssl pkcs8 -topk8 -nocrypt -in KEY -out NEW` converts older forms";
+const RSA_ENCRYPTION: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
+const EC_PUBLIC_KEY: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
 
 /// A directory with certificates and keys.
 pub(super) struct Folder(PathBuf);
@@ -154,9 +158,9 @@ impl Folder {
     /// # Errors
     /// When the key is invalid, or has a format that cannot sign.
     pub(super) fn key(&self, path: &Path) -> Done<KeyPair> {
-        let key = tls::key(path).map_err(|error| Failed::new(error.to_string()))?;
-        KeyPair::try_from(&key).map_err(|error| {
-            Failed::new(format!("{}: the key cannot sign: {error}", path.display())).next(CONVERT)
+        KeyPair::try_from(self.pkcs8(path)?).map_err(|error| {
+            Failed::new(format!("{}: the key cannot sign: {error}", path.display()))
+                .next("use a key of RSA with at least 2048 bits, of ECDSA with P-256 or P-384, or of Ed25519")
         })
     }
 
@@ -178,15 +182,10 @@ impl Folder {
     /// Reads a key as PKCS#8.
     ///
     /// # Errors
-    /// When the key is invalid, or has another format.
+    /// When the key is invalid.
     pub(super) fn pkcs8(&self, path: &Path) -> Done<Vec<u8>> {
-        match tls::key(path).map_err(|error| Failed::new(error.to_string()))? {
-            PrivateKeyDer::Pkcs8(key) => Ok(key.secret_pkcs8_der().to_vec()),
-            _ => {
-                Err(Failed::new(format!("{}: the key is not in the format PKCS#8", path.display()))
-                    .next(CONVERT))
-            }
-        }
+        let key = tls::key(path).map_err(|error| Failed::new(error.to_string()))?;
+        as_pkcs8(&key).ok_or_else(|| Failed::new(format!("{}: the key is invalid", path.display())))
     }
 
     /// Writes or replaces a PKCS#12 file, and returns its path.
@@ -334,6 +333,25 @@ pub(super) fn put(path: &Path, content: impl AsRef<[u8]>, mode: u32) -> Done {
     write().map_err(at(path))
 }
 
+/// Wraps the older forms, which kubeadm and cfssl write.
+fn as_pkcs8(key: &PrivateKeyDer<'_>) -> Option<Vec<u8>> {
+    let curve;
+    let algorithm = match key {
+        PrivateKeyDer::Pkcs1(_) => {
+            AlgorithmIdentifierRef { oid: RSA_ENCRYPTION, parameters: Some(AnyRef::NULL) }
+        }
+        PrivateKeyDer::Sec1(key) => {
+            curve = sec1::EcPrivateKey::try_from(key.secret_sec1_der()).ok()?.parameters?.named_curve()?;
+            AlgorithmIdentifierRef { oid: EC_PUBLIC_KEY, parameters: Some((&curve).into()) }
+        }
+        _ => return Some(key.secret_der().to_vec()),
+    };
+    let wrapped = PrivateKeyInfo::new(algorithm, key.secret_der());
+    let mut bytes = vec![0; wrapped.encoded_len().ok()?.try_into().ok()?];
+    wrapped.encode_to_slice(&mut bytes).ok()?;
+    Some(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -355,6 +373,18 @@ mod tests {
         assert_eq!(folder.names().unwrap(), ["ann"]);
         for name in ["", "../ann", ".x"] {
             assert!(folder.pair(name).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn keys_in_the_forms_of_kubeadm_sign() {
+        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../server/rpc/src/tokens/testdata");
+        for (file, algorithm) in
+            [("rsa.pkcs1.pem", &rcgen::PKCS_RSA_SHA256), ("ec256.sec1.pem", &rcgen::PKCS_ECDSA_P256_SHA256)]
+        {
+            let Ok(key) = Folder(files.clone()).key(&files.join(file)) else { panic!("{file} is refused") };
+            assert_eq!(key.algorithm(), algorithm);
+            rcgen::CertificateParams::default().self_signed(&key).unwrap();
         }
     }
 }

@@ -24,8 +24,11 @@ use crate::{
 pub(crate) async fn run(context: Context) -> Done {
     let dir = PathBuf::from(words::to_os(context.arg(0)));
     let database = dir.join("member/snap/db");
-    let lock =
-        File::open(&database).map_err(|error| at(&database)(error).next("the --data-dir of a member"))?;
+    // NFS grants an exclusive lock only on a file that is open for writing.
+    let lock = File::options()
+        .write(true)
+        .open(&database)
+        .map_err(|error| at(&database)(error).next("the --data-dir of a member"))?;
     if !os::file::try_flock(&lock, false).map_err(at(&database))? {
         return Err(Failed::new(format!("a member is running on {}", dir.display())).next("stop it first"));
     }
