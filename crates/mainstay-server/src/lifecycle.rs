@@ -2,8 +2,8 @@
 
 pub(crate) mod cure;
 pub(crate) mod founding;
-pub(crate) mod key_wait;
 pub(crate) mod life;
 pub(crate) mod running;
+pub(crate) mod start_wait;
 pub(crate) mod starting;
 pub(crate) mod stop;

@@ -4,6 +4,7 @@
 use std::{
     env, fs,
     net::SocketAddr,
+    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
     sync::{Arc, Mutex, PoisonError, Weak},
@@ -54,10 +55,15 @@ impl Exit {
 
 /// The command of a server without flags, in a clean environment.
 pub fn command() -> Command {
-    let mut command = Command::new(binary::mainstay());
+    let mut command = without_variables();
     if !binary::is_etcd() {
         command.arg("server");
     }
+    command
+}
+
+fn without_variables() -> Command {
+    let mut command = Command::new(binary::mainstay());
     for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
         command.env_remove(name);
     }
@@ -186,7 +192,10 @@ impl Server {
         let dir = TempDir::new().expect("a directory");
         let data = dir.path().join("data");
         let cluster = format!("--initial-cluster={NAME}={PEER_URL},other=http://127.0.0.1:1");
-        let server = Server::launch(dir, data, &[&[&*cluster], flags].concat(), &[]);
+        // Under its own name, Mainstay would not even create its log.
+        let mut as_etcd = without_variables();
+        as_etcd.arg0("etcd");
+        let server = Server::launch_with(as_etcd, dir, data, &[&[&*cluster], flags].concat(), &[]);
         assert!(server.logs("serving peer traffic"), "no peer listener");
         server
     }
@@ -224,7 +233,16 @@ impl Server {
         flags: &[&str],
         environment: &[(&str, &str)],
     ) -> Server {
-        let mut command = command();
+        Server::launch_with(command(), dir, data, flags, environment)
+    }
+
+    fn launch_with(
+        mut command: Command,
+        dir: TempDir,
+        data: PathBuf,
+        flags: &[&str],
+        environment: &[(&str, &str)],
+    ) -> Server {
         command
             .args(base_flags(&data, flags))
             .args(flags)

@@ -20,6 +20,7 @@ use vfs::RealDisk;
 
 use crate::{
     configure::spelling,
+    lifecycle::start_wait::StartWait,
     membership::{
         peer_port,
         peers::{self, LOOK_AROUND},
@@ -89,7 +90,9 @@ pub(crate) fn confirm(
         .unzip();
     // For each member that has not confirmed yet, the reason.
     let mut open: BTreeMap<&str, String> = names.iter().map(|name| (name.as_str(), String::new())).collect();
-    let _server = answer_others(settings)?;
+    let plan = plan::plan(settings)?;
+    let _server = answer_others(&plan)?;
+    let wait = StartWait::new(&plan, doctor::Awaited::Founders);
     let was_new = node::is_new(&config, &RealDisk)?;
     let begun = Instant::now();
     let mut reminder = Duration::ZERO;
@@ -129,6 +132,7 @@ pub(crate) fn confirm(
             log!(Warn, "this member has no data, and will not create a cluster while other members may have data; waiting for them",
                 "members" => reasons, "advice" => advice);
         }
+        wait.go_on();
         if pause(PAUSE) {
             return Ok(Confirmed::Stopped);
         }
@@ -136,8 +140,8 @@ pub(crate) fn confirm(
 }
 
 /// Tells other members that this member has no data, until the server is dropped.
-fn answer_others(settings: &Settings) -> Result<serve::Server> {
-    let mut listen = plan::plan(settings)?.network.listen;
+fn answer_others(plan: &plan::Plan) -> Result<serve::Server> {
+    let mut listen = plan.network.listen.clone();
     listen.listeners.retain(|listener| listener.traffic == Traffic::Peer);
     peer_port::answer_founders(serve::open(&listen)?).context("cannot start the network threads")
 }

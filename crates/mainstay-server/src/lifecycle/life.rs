@@ -14,8 +14,8 @@ use crate::{
     lifecycle::{
         cure,
         founding::{self, Confirmed, Doubt},
-        key_wait::KeyWait,
         running::Running,
+        start_wait::StartWait,
         starting,
         stop::Stop,
     },
@@ -158,7 +158,7 @@ impl Prepared {
 
 /// `None` if a stop was requested while the member waited for its key.
 fn open_storage(plan: &Plan, settings: &Settings, stop: &Stop) -> Result<Option<Storage>> {
-    let wait = KeyWait::new(plan);
+    let wait = StartWait::new(plan, doctor::Awaited::Key);
     Storage::open(&plan.node, settings, |pause| {
         wait.go_on();
         stop.comes_within(pause)

@@ -1,4 +1,4 @@
-//! Announces that a member waits for its encryption key.
+//! Announces what a member waits for before it opens its files.
 
 use std::{
     cell::OnceCell,
@@ -18,18 +18,20 @@ use crate::{
 };
 
 /// Serves the pages of a start until it is dropped.
-pub(crate) struct KeyWait<'a> {
+pub(crate) struct StartWait<'a> {
     plan: &'a Plan,
+    awaited: Awaited,
     begun: Instant,
     announced: Arc<Mutex<Announced>>,
     server: OnceCell<Option<Server>>,
 }
 
-impl KeyWait<'_> {
-    pub(crate) fn new(plan: &Plan) -> KeyWait<'_> {
+impl StartWait<'_> {
+    pub(crate) fn new(plan: &Plan, awaited: Awaited) -> StartWait<'_> {
         let begun = Instant::now();
-        KeyWait {
+        StartWait {
             plan,
+            awaited,
             begun,
             announced: Arc::new(Mutex::new(Announced::default())),
             server: OnceCell::new(),
@@ -41,7 +43,7 @@ impl KeyWait<'_> {
         if self.begun.elapsed() < DELAY {
             return;
         }
-        let finding = Awaited::Key.finding().located(self.plan.node.name.clone());
+        let finding = self.awaited.finding().located(self.plan.node.name.clone());
         self.announced.lock().ignore_poison().update(vec![finding.clone()], Instant::now());
         self.server.get_or_init(|| self.serve(finding));
     }

@@ -10,6 +10,8 @@ use crate::{Action, Finding, Kind, Step, Weight};
 pub enum Awaited {
     /// The key for its data directory.
     Key,
+    /// The word of every other initial member that it has no data either.
+    Founders,
     /// A leader that applies its first entry.
     Quorum,
     /// The rest of the leader's database, of which this many bytes have arrived.
@@ -23,6 +25,10 @@ impl Awaited {
             Awaited::Key => (
                 "the member waits for its encryption key".to_owned(),
                 "make the source of the key work; the member's log has its error. The member then continues by itself".into(),
+            ),
+            Awaited::Founders => (
+                "the member has no data, and creates no cluster while another member of --initial-cluster may have some".to_owned(),
+                "start all of them. If they run, check the connections between the peer URLs; the member's log says who does not answer, and why".into(),
             ),
             Awaited::Quorum => (
                 "the member has had no quorum since its start".to_owned(),

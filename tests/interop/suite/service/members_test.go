@@ -45,6 +45,7 @@ func TestEmptyMajorityWaits(t *testing.T) {
 		check(t, os.RemoveAll(c.Members[i].DataDir))
 		awaitLog(t, c.Respawn(i), "will not create a cluster while other members may have data")
 	}
+	awaitPage(t, c.Members[0], "/mainstay/findings", "creates no cluster")
 	c.Respawn(2)
 	for _, s := range c.Members[:2] {
 		awaitExit(t, s, "has already been bootstrapped")
