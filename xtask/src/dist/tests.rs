@@ -107,6 +107,14 @@ fn a_purge_leaves_the_data_of_etcd() {
     assert!(ended.status.success() && data.exists(), "{ended:?}");
 }
 
+#[test]
+fn a_purge_leaves_data_and_keys() {
+    let files = [("var/lib/mainstay/default/db", "data"), ("etc/mainstay/backup.key", "key")];
+    let check = "purge; systemctl() { echo 0; }; trap 'cat ./var/lib/mainstay/default/db ./etc/mainstay/backup.key' EXIT";
+    let (succeeds, output) = run_scripts(&["deb/mainstay/postrm"], check, &files);
+    assert!(succeeds && output.contains("datakey"), "{output}");
+}
+
 /// Runs scripts of `packaging` in a new root directory with these files. Shell functions replace the programs that would
 /// change the machine, and `systemctl` prints its arguments. Returns whether they succeed, and their output.
 fn run_scripts(scripts: &[&str], call: &str, files: &[(&str, &str)]) -> (bool, String) {

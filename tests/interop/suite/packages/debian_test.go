@@ -77,7 +77,8 @@ func TestDebian(t *testing.T) {
 
 		system.run("dpkg -r mainstay && test -d /var/lib/mainstay/default && ! systemctl is-active mainstay")
 		system.run("dpkg -i mainstay.deb && systemctl enable --now mainstay && mainstay etcdctl get k | grep v")
-		system.run("dpkg -P mainstay && ! test -e /var/lib/mainstay && ! test -e /etc/mainstay && ! getent passwd mainstay")
+		system.run("mainstay backup new-key /etc/mainstay/backup.key && dpkg -P mainstay && ! test -e /etc/mainstay/etcd.conf.yml")
+		system.run("test -s /etc/mainstay/backup.key && test -s /var/lib/mainstay/default/member/snap/db && getent passwd mainstay")
 
 		system.run("dpkg -i mainstay.deb names.deb && systemctl is-active etcd && etcdctl put k v && etcdutl version && test -f /usr/share/man/man1/etcd.1.gz && test -d /var/lib/etcd/default/member")
 		system.run("grep -x ETCD_AUTO_COMPACTION_RETENTION=1h /etc/default/etcd")
