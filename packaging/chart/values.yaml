@@ -3,9 +3,14 @@
 # Members of the cluster, best 1, 3, 5 or 7. `helm upgrade` adds and removes members.
 replicas: 3
 
-# Never make a new cluster. Helm knows by itself when that is right; with tools that only render the chart, such as
-# Argo CD, set this after the first start.
-existingCluster: false
+# TLS, a login, and a NetworkPolicy that admits only members to their port. A new release has them unless this is false, and
+# an existing one keeps what it has. Set it with restore.from, with claims of an earlier release, and with tools that only
+# render the chart.
+secureDefaults: null
+
+# Never make a new cluster. Helm knows by itself when that is right. Tools that only render the chart, such as Argo CD,
+# need false for the first start, and true from then on.
+existingCluster: null
 
 # Takes over a release of another chart in place, with its volumes, names, password and certificates. Keep it set afterwards.
 adopt:
@@ -33,8 +38,8 @@ storage:
 
 # Choose one source of certificates, at the installation. All clients need a certificate of the same authority then.
 tls:
-  # The chart makes an authority.
-  generate: false
+  # The chart makes an authority. With secureDefaults, it does so unless there is another source.
+  generate: null
   # An issuer of cert-manager that writes ca.crt, such as {name: my-ca, kind: ClusterIssuer}.
   certManager:
     issuerRef: {}
@@ -47,9 +52,10 @@ tls:
   clientSecret: ""
   peerSecret: ""
 
-# Adds the user root and enables authentication. A certificate's common name is its user.
+# Adds the user root and enables authentication. A certificate's common name is its user. secureDefaults implies it,
+# except with tls.clientSecret.
 auth:
-  enabled: false
+  enabled: null
 
 # A Secret whose entry `key` encrypts the volumes. Set at the installation: a volume in clear must be replaced.
 encryption:
@@ -58,7 +64,7 @@ encryption:
 backup:
   to: ""             # s3://BUCKET/FOLDER, az://..., gs://..., or a directory in extraVolumeMounts
   secret: ""         # a Secret with the store's variables, such as AWS_ACCESS_KEY_ID
-  encryptTo: ""      # public keys: age1...
+  encryptTo: ""      # public keys: age1...; with encrypted volumes, none asks for plaintext
   schedule: ""       # every 12h when empty
   keep: ""           # last=5,daily=7,weekly=4 when empty
   compress: false
@@ -71,11 +77,13 @@ restore:
   keySecret: ""      # a Secret whose entry `key` is the private key of an encrypted backup
   at: ""             # a time; the newest state when empty
   exact: false       # also restore locks that have ended since, and no later limits or removals of members
+  flags: []          # more flags of `mainstay restore`, such as the choice that a refused restore asks for
 
 # Serves the page at /ui/ of the port for clients.
 ui: false
 
-# Compacts history that is older than the retention, defragments, and clears the alarm NOSPACE.
+# Compacts history that is older than the retention, defragments, and clears the alarm NOSPACE. Without it, a new release
+# only compacts, after an hour; env.ETCD_AUTO_COMPACTION_RETENTION changes that, and "0" keeps all history.
 autoMaintenance:
   enabled: false
   retention: 1h
@@ -99,7 +107,7 @@ dashboard:
   enabled: false
   labels: {grafana_dashboard: "1"}
 
-# Only members reach the port for members. The lists have peers of a NetworkPolicy, such as {podSelector: {}}.
+# Also closes the ports for clients and metrics to all but these. The lists have peers of a NetworkPolicy, such as {podSelector: {}}.
 networkPolicy:
   enabled: false
   clients: []

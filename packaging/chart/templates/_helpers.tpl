@@ -35,7 +35,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* Not empty if members have a directory with one certificate, which marks them as members. */}}
 {{- define "mainstay.hasCertsDir" -}}
-{{ if or .Values.tls.generate (.Values.tls.certManager).issuerRef .Values.tls.secret }}true{{ end }}
+{{ if or (include "mainstay.generates" .) (.Values.tls.certManager).issuerRef .Values.tls.secret }}true{{ end }}
 {{- end -}}
 
 {{- define "mainstay.peerScheme" -}}

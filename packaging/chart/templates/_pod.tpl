@@ -149,7 +149,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{/* The Secret with which jobs administer the cluster; empty without TLS. */}}
 {{- define "mainstay.adminSecret" -}}
-{{- if or .Values.tls.generate (.Values.tls.certManager).issuerRef -}}
+{{- if or (include "mainstay.generates" .) (.Values.tls.certManager).issuerRef -}}
 {{ include "mainstay.name" . }}-user-root
 {{- else -}}
 {{ .Values.tls.secret | default .Values.tls.clientSecret }}

@@ -1,5 +1,5 @@
 {{- /* An authority and the certificates of users. Those that exist are kept. Each member makes its own when it starts. */ -}}
-{{- if .Values.tls.generate }}
+{{- if include "mainstay.generates" . }}
 {{- $name := include "mainstay.name" . }}
 {{- $authority := lookup "v1" "Secret" .Release.Namespace (printf "%s-authority" $name) | dig "data" dict }}
 {{- if not $authority }}

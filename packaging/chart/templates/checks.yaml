@@ -9,7 +9,29 @@
 {{- if and $issuer (not $issuer.name) }}
 {{- fail "tls.certManager.issuerRef.name is missing" }}
 {{- end }}
-{{- if and $tls.users (not (or $tls.generate $issuer)) }}
+{{- $generates := include "mainstay.generates" . }}
+{{- $isLive := include "mainstay.isLive" . }}
+{{- if include "mainstay.isSecure" . }}
+{{- if (.Values.adopt).from }}
+{{- fail "an adopted release keeps its own certificates and password: leave out secureDefaults" }}
+{{- end }}
+{{- if or (eq (toString (.Values.auth).enabled) "false") (and $generates (eq (toString $tls.generate) "false")) (ne (empty $tls.clientSecret) (empty $tls.peerSecret)) }}
+{{- fail "this release has TLS on both ports and a login. To run without one of them, as your values of tls or auth say, set secureDefaults=false" }}
+{{- end }}
+{{- if and $generates (not $tls.generate) }}
+{{- if not $isLive }}
+{{- fail "the chart is only rendered, and would make another authority each time: set tls.certManager.issuerRef or tls.secret" }}
+{{- end }}
+{{- $volumes := include "mainstay.setBefore" . | fromJson | dig "spec" "template" "spec" "volumes" list }}
+{{- if and $volumes (not (contains (printf "%s-authority" $name | quote) (toJson $volumes))) }}
+{{- fail "tls: the members have no certificates of the chart's own authority, and could not reach each other after this change. Repeat the values of the installation" }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and (not $isLive) (include "mainstay.isFirstStart" .) (not (kindIs "bool" .Values.existingCluster)) }}
+{{- fail "existingCluster must be set, because the chart is only rendered: false for the first start, and true from then on. While it is false, a cluster that loses its volumes starts empty" }}
+{{- end }}
+{{- if and $tls.users (not (or $generates $issuer)) }}
 {{- fail "tls.users needs tls.generate or tls.certManager.issuerRef, which sign their certificates" }}
 {{- end }}
 {{- if and (.Values.auth).enabled (not (include "mainstay.hasCertsDir" .)) }}
@@ -18,6 +40,9 @@
 
 {{- if and (not (.Values.backup).to) (.Values.backup).encryptTo }}
 {{- fail "backup.encryptTo is set, but nothing is backed up without backup.to" }}
+{{- end }}
+{{- if and (include "mainstay.isFirstStart" .) (.Values.encryption).keySecret (.Values.backup).to (not (or .Values.backup.encryptTo (.Values.env).ETCD_BACKUP_ENCRYPT_TO)) }}
+{{- fail "the volumes are encrypted, but the backup would not be: set backup.encryptTo to a key from `mainstay backup new-key`, or to none for a backup in plaintext" }}
 {{- end }}
 {{- $recipients := (.Values.backup).encryptTo | default "" }}
 {{- if contains "AGE-SECRET-KEY" (upper $recipients) }}
@@ -28,7 +53,7 @@
 {{- fail "backup.encryptTo is not a whole public key: use the one that `mainstay backup new-key` prints" }}
 {{- end }}
 {{- end }}
-{{- if and (not (.Values.restore).from) (or (.Values.restore).at (.Values.restore).exact (.Values.restore).keySecret (.Values.restore).secret) }}
+{{- if and (not (.Values.restore).from) (or (.Values.restore).at (.Values.restore).exact (.Values.restore).flags (.Values.restore).keySecret (.Values.restore).secret) }}
 {{- fail "restore.from is missing: without it, the cluster would start empty" }}
 {{- end }}
 {{- range $value, $location := dict "backup.to" (.Values.backup).to "restore.from" (.Values.restore).from }}

@@ -1,4 +1,4 @@
-{{- if (.Values.networkPolicy).enabled }}
+{{- if or (.Values.networkPolicy).enabled (include "mainstay.isSecure" .) }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -16,6 +16,10 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "mainstay.selector" . | nindent 14 }}
+    {{- if not (.Values.networkPolicy).enabled }}
+    # A policy closes what it does not name. The single ports are for networks that know no ranges.
+    - ports: [{port: 2379}, {port: 2381}, {port: 1, endPort: 2378}, {port: 2382, endPort: 65535}, {protocol: UDP}]
+    {{- else }}
     - ports: [{port: 2379}]
       from:
         - podSelector:
@@ -29,5 +33,6 @@ spec:
     - ports: [{port: {{ include "mainstay.metricsPort" $ }}}]
       from:
         {{- toYaml . | nindent 8 }}
+    {{- end }}
     {{- end }}
 {{- end }}

@@ -51,7 +51,7 @@ spec:
       {{- with dig "spec" "template" "spec" dict $carried }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
-      {{- if .Values.tls.generate }}
+      {{- if include "mainstay.generates" . }}
       # Helm cannot write the organization that marks a member. Only this container sees the authority's key.
       initContainers:
         - name: certificate
@@ -141,7 +141,7 @@ spec:
               mountPath: /var/lib/etcd
             - name: tmp
               mountPath: /tmp
-            {{- if .Values.tls.generate }}
+            {{- if include "mainstay.generates" . }}
             - name: member-tls
               mountPath: /etc/tls/member
               readOnly: true
@@ -165,7 +165,7 @@ spec:
         # Full backups pass through it.
         - name: tmp
           emptyDir: {}
-        {{- if .Values.tls.generate }}
+        {{- if include "mainstay.generates" . }}
         - name: member-tls
           emptyDir:
             medium: Memory

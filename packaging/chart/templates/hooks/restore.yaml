@@ -26,6 +26,8 @@ metadata:
     # Argo CD runs hooks at every sync, and would delete a member's claim when the job fails on its data.
     argocd.argoproj.io/sync-wave: "-1"
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    # The claim leaves the manifests with existingCluster, which must not make the application out of sync.
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
     {{- end }}
 spec:
   {{- include "mainstay.claim" . | nindent 2 }}
@@ -53,6 +55,9 @@ spec:
             {{- end }}
             {{- if $key }}
             - --encryption-key-file=/etc/encryption/key
+            {{- end }}
+            {{- range $restore.flags }}
+            - {{ quote . }}
             {{- end }}
           envFrom:
             {{- with $restore.secret | default (.Values.backup).secret }}

@@ -1,8 +1,8 @@
 {{- /* Waits until the cluster answers, sets limits, and enables authentication. The image has no shell, so each step is a container. */ -}}
 {{- $wait := list "etcdctl" "member" "list" "--dial-timeout=1m" "--command-timeout=1m" | toJson }}
-{{- if or (and .Release.IsInstall (include "mainstay.isLive" .)) (include "mainstay.isUnfinished" .) (.Values.auth).enabled .Values.quotas }}
+{{- if or (and .Release.IsInstall (include "mainstay.isLive" .)) (include "mainstay.isUnfinished" .) (include "mainstay.hasAuth" .) .Values.quotas }}
 {{ include "mainstay.job" (dict "root" . "name" "setup" "hooks" "post-install,post-upgrade" "retries" 10) }}
-      {{- if or (.Values.auth).enabled .Values.quotas }}
+      {{- if or (include "mainstay.hasAuth" .) .Values.quotas }}
       initContainers:
         - name: wait
           command: {{ $wait }}
@@ -13,7 +13,7 @@
           command: {{ include "mainstay.quotaCommand" $quota }}
           {{- include "mainstay.client" $ | nindent 10 }}
       {{- end }}
-      {{- if (.Values.auth).enabled }}
+      {{- if include "mainstay.hasAuth" . }}
         # Unlike `etcdctl user add`, `cert user` accepts a user that exists. The certificate that it makes is not used.
         - name: scratch-authority
           command: [mainstay, cert, init, --dir=/tmp/unused, --overwrite]

@@ -15,10 +15,11 @@ import (
 
 // secured has the values of a cluster for production.
 const secured = `
+secureDefaults: true
 tls: {generate: true, users: [shop]}
 auth: {enabled: true}
 encryption: {keySecret: volume-key}
-backup: {to: "s3://backups/store", secret: bucket}
+backup: {to: "s3://backups/store", secret: bucket, encryptTo: none}
 ui: true
 serviceAccount: {create: true}
 quotas: [{prefix: unused/, bytes: 1Mi}]
@@ -29,10 +30,11 @@ env: {ETCD_QUOTA_BACKEND_BYTES: 8589934592}
 
 // unusual has chart values that the other tests do not set.
 const unusual = `
+secureDefaults: true
 tls: {certManager: {issuerRef: {name: own, kind: ClusterIssuer}}}
 auth: {enabled: true}
 encryption: {keySecret: volume-key}
-backup: {to: /backups/store, schedule: every 1h, keep: last=2, compress: true}
+backup: {to: /backups/store, schedule: every 1h, keep: last=2, compress: true, encryptTo: none}
 extraVolumes: [{name: backups, hostPath: {path: /var/lib/backups}}]
 extraVolumeMounts: [{name: backups, mountPath: /backups}]
 podMonitor: {enabled: true, labels: {release: prometheus}}
@@ -49,6 +51,7 @@ func TestOnKubernetes(t *testing.T) {
 	}
 	n := node.Start(t, "3.7.4-mainstay.1")
 	t.Run("life", func(t *testing.T) { life(newRelease(t, n)) })
+	t.Run("defaults", func(t *testing.T) { useDefaults(newRelease(t, n)) })
 	t.Run("first-chart", func(t *testing.T) { upgradeFirstChart(newRelease(t, n)) })
 	t.Run("releases", func(t *testing.T) { changeReleases(newRelease(t, n)) })
 	t.Run("cert-manager", func(t *testing.T) { useCertManager(newRelease(t, n)) })
@@ -128,6 +131,25 @@ func life(r *release) {
 	r.awaitBackup(w)
 }
 
+// useDefaults installs without any choice, and rolls back.
+func useDefaults(r *release) {
+	r.install("replicas: 1")
+	r.tls = r.identity("store-mainstay-user-root")
+	w := r.startWrites()
+	w.check(1)
+	if status := r.kubectl("exec", pod(0), "--container=etcd", "--", "mainstay", "etcdctl", "auth", "status"); !strings.Contains(status, "true") {
+		r.t.Error("there is no login:", status)
+	}
+	must(r.t, r.try("upgrade", "replicas: 3", "--reset-values"))
+	w.check(3)
+	if _, err := r.Try("", r.helm, "rollback", "store", "1", "--namespace="+r.namespace); err == nil || !strings.Contains(err.Error(), "store-mainstay-rollback") {
+		r.t.Fatal("a rollback to one member is not refused by its job:", err)
+	}
+	w.check(3)
+	r.Run(r.helm, "rollback", "store", "2", "--namespace="+r.namespace)
+	w.check(3)
+}
+
 // upgradeFirstChart upgrades a release of the first chart with Helm 3, and scales it.
 func upgradeFirstChart(r *release) {
 	old := os.Getenv("MAINSTAY_OLD_BIN")
@@ -198,7 +220,7 @@ func useCertManager(r *release) {
 // applyRendered applies the rendered chart with kubectl: without Helm's releases and hooks, and without TLS.
 func applyRendered(r *release) {
 	apply := func(values string) {
-		objects := r.Run("helm", "template", "store", r.chart, "--namespace="+r.namespace, "--set="+values)
+		objects := r.Run("helm", "template", "store", r.chart, "--namespace="+r.namespace, "--set=secureDefaults=false,existingCluster=false,"+values)
 		_, err := r.Try(objects, "kubectl", "apply", "--namespace="+r.namespace, "--filename=-")
 		must(r.t, err)
 	}
@@ -229,7 +251,7 @@ func applyRendered(r *release) {
 // stayAlone repairs a failed installation of one member without TLS. If its volume is lost, the member
 // must not start empty.
 func stayAlone(r *release) {
-	r.refuses("", "install", "{replicas: 1, image: {tag: missing, pullPolicy: Never}}", "--timeout=10s")
+	r.refuses("", "install", "{secureDefaults: false, replicas: 1, image: {tag: missing, pullPolicy: Never}}", "--timeout=10s")
 	r.refuses("replicas cannot change", "upgrade", "replicas: 3")
 	must(r.t, r.try("upgrade", "replicas: 1"))
 	w := r.startWrites()

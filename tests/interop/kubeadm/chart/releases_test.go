@@ -67,7 +67,7 @@ func changeReleases(r *release) {
 	r.uninstall()
 	r.kubectl("delete", "pvc", "--selector=app.kubernetes.io/name=mainstay,app.kubernetes.io/instance=store")
 	w.resume()
-	r.install(securedEarlier, encrypted, "--set=restore.from=s3://backups/store,restore.keySecret=backup-key")
+	r.install(securedEarlier, encrypted, "--set=secureDefaults=false,restore.from=s3://backups/store,restore.keySecret=backup-key")
 	w.check(3)
 }
 

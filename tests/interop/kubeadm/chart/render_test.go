@@ -32,9 +32,14 @@ clusterDomain: kube.test
 // helms has the directories of both major versions of Helm.
 var helms = []string{"conda", "helm3"}
 
+// helm runs with the choices that a tool which only renders must make, unless the values have others.
 func helm(t *testing.T, version, values string, args ...string) (string, error) {
+	return helmAlone(t, version, values, append(args, "--values="+node.Path(t, "tests/interop/kubeadm/chart/testdata/rendered.yaml"))...)
+}
+
+func helmAlone(t *testing.T, version, values string, args ...string) (string, error) {
 	cmd := exec.Command(node.Installed(t, version+"/bin/helm"), append(args, "--values=-")...)
-	// These commands need no cluster, and must not find one.
+	// These commands must not find a cluster of the user's.
 	cmd.Env, cmd.Stdin = []string{"HOME=" + t.TempDir()}, strings.NewReader(values)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -54,6 +59,11 @@ func renderChart(t *testing.T, chart, values string, flags ...string) objects {
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	return parse(t, out)
+}
+
+func parse(t *testing.T, out string) objects {
+	t.Helper()
 	all := objects{}
 	for document := range strings.SplitSeq(out, "\n---\n") {
 		var object any
@@ -154,6 +164,11 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		"restore: {at: 1h ago}":           "restore.from",
 		"restore: {exact: true}":          "restore.from",
 
+		"secureDefaults: true":                                                  "another authority each time",
+		"{secureDefaults: true, tls: {generate: false}}":                        "secureDefaults=false",
+		"{secureDefaults: true, tls: {clientSecret: own}}":                      "secureDefaults=false",
+		"{secureDefaults: true, tls: {secret: own}, auth: {enabled: false}}":    "secureDefaults=false",
+		"{encryption: {keySecret: k}, backup: {to: 's3://a/b'}}":                "backup.encryptTo",
 		"backup: {schedule: every day}":                                         "schedule",
 		"backup: {keep: 30d}":                                                   "keep",
 		"backup: {to: 's3://a/b', encryptTo: age1...}":                          "whole public key",
@@ -170,6 +185,29 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 				t.Errorf("%s does not refuse %s for %s: %.300s", version, values, name, out)
 			}
 		}
+	}
+}
+
+func TestRenderingNeedsChoices(t *testing.T) {
+	for _, version := range helms {
+		for values, name := range map[string]string{"existingCluster: false": "secureDefaults", "secureDefaults: false": "existingCluster"} {
+			if out, err := helmAlone(t, version, values, "template", "store", node.Path(t, "packaging/chart")); err == nil || !strings.Contains(out, name+" must be set") {
+				t.Errorf("%s renders %s: %.300s", version, values, out)
+			}
+		}
+	}
+	all := render(t, "{secureDefaults: true, tls: {secret: own}, restore: {from: 's3://a/b', flags: [--plaintext]}}")
+	if all["Secret/store-mainstay-authority"] != nil || at(all["Job/store-mainstay-setup"], "spec.template.spec.containers.enable") == nil {
+		t.Error("a release with its own certificates gets an authority, or no login")
+	}
+	if all["Job/store-mainstay-rollback"] != nil {
+		t.Error("a tool that only renders would run the check of a rollback")
+	}
+	if args := fmt.Sprint(at(all["Job/store-mainstay-restore"], "spec.template.spec.containers.restore.args")); !strings.HasSuffix(args, " --plaintext]") {
+		t.Error("the restore has the flags", args)
+	}
+	if !strings.Contains(fmt.Sprint(all["PersistentVolumeClaim/data-store-mainstay-0"]), "compare-options:IgnoreExtraneous") {
+		t.Error("Argo CD stays out of sync once the claim of the restore has left the manifests")
 	}
 }
 
@@ -275,6 +313,23 @@ func TestNetworkPolicyAllowsOnlyWhomItNames(t *testing.T) {
 		if !reflect.DeepEqual(peers, expected) {
 			t.Errorf("%q: %v", lists, peers)
 		}
+	}
+}
+
+func TestDefaultPolicyClosesOnlyThePeerPort(t *testing.T) {
+	policy := render(t, "{secureDefaults: true, tls: {secret: own}}")["NetworkPolicy/store-mainstay"]
+	isOpen := map[float64]bool{}
+	for _, rule := range at(policy, "spec.ingress").([]any) {
+		for _, ports := range at(rule, "ports").([]any) {
+			first, isTCP := at(ports, "port").(float64)
+			last, _ := at(ports, "endPort").(float64)
+			for port := first; isTCP && at(rule, "from") == nil && port <= max(first, last); port++ {
+				isOpen[port] = true
+			}
+		}
+	}
+	if isOpen[2380] || len(isOpen) != 65534 {
+		t.Errorf("%d ports are open to all pods, among them 2380: %t", len(isOpen), isOpen[2380])
 	}
 }
 

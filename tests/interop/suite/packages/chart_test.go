@@ -97,7 +97,8 @@ func objects(t *testing.T, values string) (*apps.StatefulSet, map[string]*core.S
 	if err != nil {
 		t.Fatal(err)
 	}
-	given := map[string]any{}
+	// Without a cluster, the chart needs these choices.
+	given := map[string]any{"secureDefaults": false, "existingCluster": false}
 	if err := yaml.Unmarshal([]byte(values), &given); err != nil {
 		t.Fatal(err)
 	}

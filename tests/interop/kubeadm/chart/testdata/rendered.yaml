@@ -1,0 +1,2 @@
+secureDefaults: false
+existingCluster: false
