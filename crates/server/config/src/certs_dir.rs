@@ -178,17 +178,21 @@ pub(crate) fn expand(values: &mut Values) -> Result<(), String> {
         values.set_default(&format!("{side}client-cert-auth"), "true")?;
     }
     values.set_default("name", &own.name)?;
+    // Other users of the machine reach a loopback address too.
+    for listen in ["listen-client-urls", "listen-client-http-urls", "listen-peer-urls"] {
+        let given = if values.is_set(listen) { values.urls(listen) } else { Vec::new() };
+        if let Some(plain) = given.iter().find(|url| !url.scheme().is_tls()) {
+            return Err(format!(
+                "--{listen} includes {plain}, where anybody could connect without a certificate: use https://"
+            ));
+        }
+    }
     let sides = [
         ("listen-client-urls", "advertise-client-urls", 2379),
         ("listen-peer-urls", "initial-advertise-peer-urls", 2380),
     ];
     for (listen, advertise, port) in sides {
         let listens = values.is_set(listen).then(|| values.urls(listen));
-        if let Some(plain) = listens.iter().flatten().find(|url| !url.scheme().is_tls() && !url.is_local()) {
-            return Err(format!(
-                "--{listen} includes {plain}, where anybody could connect without a certificate: use https://"
-            ));
-        }
         if listens.is_some() && values.is_set(advertise) {
             continue;
         }

@@ -1,5 +1,6 @@
 //! Finds settings for encryption, TLS, backups and the rollback that were given and have no effect. etcd's rules ignore
 //! them with at most a line in the log, but here the price is plaintext, no backup, or an etcd that no longer starts.
+//! What [`crate::protection`] refuses never gets here.
 
 use std::collections::BTreeSet;
 
@@ -79,10 +80,8 @@ fn misspelled_variables(settings: &Settings, variables: &[(String, String)]) -> 
 
 /// Commands take variables that begin with `MAINSTAY_`, and members do not. Those for TLS may well be meant for commands.
 fn with_prefix_of_commands(settings: &Settings, variables: &[(String, String)]) -> Vec<Ignored> {
-    let missing = table::settings().filter(|flag| {
-        ["encryption-", "backup-"].iter().any(|part| flag.name.starts_with(part))
-            && !settings.is_given(flag.name)
-    });
+    let missing =
+        table::settings().filter(|flag| flag.name.starts_with("backup-") && !settings.is_given(flag.name));
     let found = missing.filter_map(|flag| {
         let given = cmdline::variable_name("MAINSTAY", flag.name);
         usertext::value_of(variables, &given).map(|_| misspelled(&given, &variable(flag.name)))
@@ -133,15 +132,11 @@ mod tests {
         let tls = "--cert-file=c --key-file=k --advertise-client-urls=http://a:1 --listen-client-urls";
         let cases: [(&str, &str, &[&str]); _] = [
             ("MAINSTAY_BACKUP_TO=/b MAINSTAY_CERTS_DIR=c", "", &["MAINSTAY_BACKUP_TO"]),
-            ("--config-file=f ETCD_ENCRYPTION_KEY_FILE=k ETCD_NAME=a", "", &["ETCD_ENCRYPTION_KEY_FILE"]),
+            ("--config-file=f ETCD_CERT_FILE=c ETCD_NAME=a", "", &["ETCD_CERT_FILE"]),
             ("--config-file=f --backup-to=/b --name=a", "", &["--backup-to"]),
             ("--config-file=f --backup-to=/b ETCD_CERT_FILE=", "backup-to: /b", &[]),
             ("--config-file=f", "bakup-to: /b\nnme: a", &["bakup-to"]),
-            (
-                "ETCD_ENCRYPTION_KEYFILE=k ETCD_NAM=a ETCD_BACKUP_SERVICE_HOST=h",
-                "",
-                &["ETCD_ENCRYPTION_KEYFILE"],
-            ),
+            ("ETCD_BACKUPTO=/b ETCD_NAM=a ETCD_BACKUP_SERVICE_HOST=h", "", &["ETCD_BACKUPTO"]),
             ("ETCD_BACKUP_TO=/b ETCD_BACKUP_T0=/b", "", &[]),
             ("ETCD_BACKUP_TO=/b", "", &[]),
             ("--config-file=f ETCD_EMULATE_VERSION=3.6", "", &["ETCD_EMULATE_VERSION"]),

@@ -23,6 +23,7 @@ mod help;
 mod ignored;
 mod load;
 mod notice;
+mod protection;
 mod settings;
 mod table;
 pub mod url;

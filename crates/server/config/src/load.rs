@@ -14,6 +14,7 @@ use crate::{
     file::{self, FileError},
     ignored,
     notice::Notice,
+    protection,
     settings::{self, Context, Failure, Log, Problem, Settings},
     values::Values,
 };
@@ -97,8 +98,14 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
     let from_flag = argv.given.text("config-file").to_string();
     let path = if from_flag.is_empty() { from_variable } else { &from_flag };
     let from_file = !path.is_empty();
-    let given = if from_file {
-        read_configuration(path, sources, &mut notices)
+    let dropped = |text| Refusal::Problem(Problem::Flags(text));
+    let given = if let Err(text) = protection::check_variables(sources.variables) {
+        Err(dropped(text))
+    } else if from_file {
+        read_configuration(path, sources, &mut notices).and_then(|file| {
+            protection::check_silenced(&file, &argv.given, sources.variables).map_err(dropped)?;
+            Ok(file)
+        })
     } else {
         let mut given = argv.given;
         match env::apply(&mut given, &argv.names, sources.variables, &mut notices) {
@@ -113,7 +120,10 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
             Refusal::Plain(text) => LoadError::Plain(text),
             Refusal::Problem(problem) => rejected(problem.into(), std::mem::take(&mut notices), &running),
         })?;
-    let mut settings = finish(values, from_file.then_some(path), sources, notices, running)?;
+    let mut settings = finish(values, from_file.then_some(path), sources, notices, running.clone())?;
+    let program = sources.args.first().map_or("", String::as_str);
+    protection::check_spelling(&settings, program, sources.variables)
+        .map_err(|text| rejected(Problem::Flags(text).into(), Vec::new(), &running))?;
     settings.config_file = from_file.then(|| path.into());
     settings.ignored = ignored::find(&settings, from_file, &argv.names, sources.variables, &settings.notices);
     settings.origin = (sources.args.to_vec(), sources.variables.to_vec()).into();

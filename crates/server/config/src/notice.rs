@@ -74,6 +74,12 @@ impl Notice {
         error.map_or_else(|| format!("{}{fields}", self.message), str::to_owned)
     }
 
+    /// The key of the configuration file that it reports as ignored.
+    pub(crate) fn ignored_key(&self) -> Option<&str> {
+        let (_, key) = self.fields.iter().find(|(name, _)| self.is_ignored_setting && *name == "key")?;
+        key.as_str()
+    }
+
     /// Adds a field.
     pub fn with(mut self, key: &'static str, value: impl Into<Value>) -> Notice {
         self.fields.push((key, value.into()));

@@ -64,6 +64,11 @@ impl Given {
         self.renamed.insert(old.name, (old, value));
     }
 
+    /// The value of a flag, if it was given.
+    pub(crate) fn value(&self, name: &str) -> Option<&Value> {
+        self.values.get(name)
+    }
+
     /// Whether the flag was given with the value `true`.
     pub(crate) fn is_true(&self, name: &str) -> bool {
         self.values.get(name) == Some(&Value::Bool(true))

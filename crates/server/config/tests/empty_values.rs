@@ -2,7 +2,10 @@
 
 use config::{Kind, flags};
 
-use crate::common::{World, lines, refusal, settings};
+use crate::{
+    common::{World, lines, refusal, settings},
+    protection::PROTECTIONS,
+};
 
 fn from_file(text: &str) -> String {
     World { files: &[("f", text)], ..World::default() }.refusal(&["--config-file=f"])
@@ -24,7 +27,6 @@ fn an_own_flag_needs_a_value_unless_its_help_says_what_none_means() {
         if flag.kind != Kind::Bool {
             assert!(refusal(&[&format!("--{name}"), "--name=a"]).contains("followed by --name"), "{name}");
         }
-        World { variables: &[(&flag.variable(), "")], ..World::default() }.settings(&[]);
     }
     assert!(refusal(&["--join=,"]).contains("--join is empty"));
     assert!(refusal(&["--backup-encrypt-to=a,"]).contains("has an empty element"));
@@ -33,9 +35,7 @@ fn an_own_flag_needs_a_value_unless_its_help_says_what_none_means() {
 
 #[test]
 fn a_key_for_encryption_without_a_value_is_refused() {
-    for name in
-        ["backup-encrypt-to", "encryption-key-file", "encryption-key-command", "encryption-kms-socket"]
-    {
+    for name in PROTECTIONS {
         assert!(
             from_file(&format!("backup-to: /b\n{name}:\n")).contains(&format!("--{name} is empty")),
             "{name}"

@@ -61,7 +61,7 @@ var mishaps = []mishap{
 		c.restart(m, c.newBackupKey("other.key"))
 	}},
 	{name: "misspelled", finding: "setting-ignored", fits: unprotected, act: func(c *cluster, m *member) {
-		m.env = []string{"ETCD_ENCRYPTON_KEY_FILE=data.key"}
+		m.env = []string{"ETCD_BAKUP_TO=backups"}
 		c.restart(m)
 	}},
 	{name: "key-deleted", finding: "encryption-key", fits: protected, endsStart: true, act: func(c *cluster, m *member) {

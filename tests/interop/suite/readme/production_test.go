@@ -45,6 +45,7 @@ mainstay cert member db4 10.0.0.44
 cp certs/db4.{crt,key} 10.0.0.4/certs
 refused 'this machine has no such address' ssh root@10.0.0.4 $joins
 refused 'without a certificate' ssh root@10.0.0.4 $joins --listen-client-urls http://0.0.0.0:2379
+refused 'without a certificate' ssh root@10.0.0.4 $joins --listen-client-urls http://127.0.0.1:2379
 
 ssh root@10.0.0.4 "exec $joins --initial-advertise-peer-urls https://10.0.0.4:2380 --advertise-client-urls https://10.0.0.4:2379 2> log" &
 until grep -qs 'connects from 10.0.0.4, which is not listed in certs/db4.crt' 10.0.0.4/log; do sleep 0.1; done

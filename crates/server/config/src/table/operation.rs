@@ -184,7 +184,7 @@ pub(super) const BACKUP: &[Flag] = &[
         "backup-encrypt-to",
         Kind::Text,
         "",
-        "Public keys (age1...) that backups are encrypted to, or files with keys, separated by commas. Without this flag, backups are not encrypted.",
+        "Public keys (age1...) that backups are encrypted to, or files with keys, separated by commas. Without this flag, backups are not encrypted; an encrypted member needs it, and takes `none` for that.",
     ),
     Flag::own(
         "backup-instance-credentials",
