@@ -4,5 +4,6 @@ pub(crate) mod builder;
 pub(crate) mod error;
 pub(crate) mod member;
 pub(crate) mod port;
+pub(crate) mod sockets;
 pub(crate) mod temporary;
 pub(crate) mod test_cluster;

@@ -59,14 +59,14 @@ pub struct Config {
     pub(crate) log: Option<(log::Level, Sink)>,
     pub(crate) start_timeout: Duration,
     pub(crate) embedded: Embedded,
+    pub(crate) has_free_ports: bool,
 }
 
 impl Config {
     /// A cluster of one member, with its data in this directory, which is created if necessary.
     ///
-    /// It listens on free ports of the loopback address, which other users of the machine can reach. If a flag that
-    /// affects its addresses is set, such as `listen-client-urls` or `join`, the server's default ports apply instead:
-    /// 2379 and 2380.
+    /// It listens on Unix sockets in the temporary directory, which only this user can reach. If a flag that affects its
+    /// addresses is set, such as `listen-client-urls` or `join`, the server's default ports apply instead: 2379 and 2380.
     pub fn new(data_dir: impl Into<PathBuf>) -> Config {
         Config {
             data_dir: data_dir.into(),
@@ -74,7 +74,13 @@ impl Config {
             log: None,
             start_timeout: Duration::from_secs(60),
             embedded: Embedded { grace: Some(STOP_TIMEOUT), ..Embedded::default() },
+            has_free_ports: false,
         }
+    }
+
+    /// Listens on free ports of the loopback address instead of private sockets. Every user of the machine can connect there.
+    pub fn free_ports(self) -> Config {
+        Config { has_free_ports: true, ..self }
     }
 
     /// Sets a flag of `mainstay server`, such as `.flag("max-txn-ops", 512)`. Flags for the log, the web
@@ -109,19 +115,15 @@ impl Config {
         self
     }
 
-    /// Makes the member listen on these ports.
-    pub(crate) fn at(self, client: &Port, peer: &Port) -> Config {
-        self.flag("listen-client-urls", &client.url)
-            .flag("advertise-client-urls", &client.url)
-            .flag("listen-peer-urls", &peer.url)
-            .flag("initial-advertise-peer-urls", &peer.url)
-            .flag(Port::FLAG, true)
+    /// Makes the member listen at these URLs, which may be those of reserved ports.
+    pub(crate) fn at(self, client: &str, peer: &str) -> Config {
+        self.client_urls([client]).peer_urls([peer]).flag(Port::FLAG, client.starts_with("http"))
     }
 
     /// Like [`Config::at`], for a cluster of one.
-    pub(crate) fn alone_at(self, client: &Port, peer: &Port) -> Config {
+    pub(crate) fn alone_at(self, client: &str, peer: &str) -> Config {
         let name = self.flags.iter().rfind(|(flag, _)| flag == "name").map_or("default", |(_, name)| name);
-        let initial = format!("{name}={}", peer.url);
+        let initial = format!("{name}={peer}");
         self.at(client, peer).flag("initial-cluster", initial)
     }
 

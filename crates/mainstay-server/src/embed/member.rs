@@ -12,7 +12,7 @@ use telemetry::scope::{self, Scope};
 
 use crate::{
     Config, Error,
-    embed::port::Port,
+    embed::{port::Port, sockets::Sockets},
     lifecycle::{
         life::{Host, Prepared},
         running::Running,
@@ -32,6 +32,7 @@ pub struct Member {
     start_timeout: Duration,
     paused: Option<Paused>,
     _ports: Vec<Port>,
+    _sockets: Option<Sockets>,
 }
 
 /// The state that the member's thread shares with its owner.
@@ -71,9 +72,13 @@ impl Member {
     /// Begins starting the member, and returns immediately.
     pub(crate) fn launch(mut config: Config) -> Result<Member, Error> {
         let mut ports = Vec::new();
-        if !config.is_placed() {
+        let mut sockets = None;
+        if !config.is_placed() && config.has_free_ports {
             ports = vec![Port::new().map_err(Error::failed)?, Port::new().map_err(Error::failed)?];
-            config = config.alone_at(&ports[0], &ports[1]);
+            config = config.alone_at(&ports[0].url, &ports[1].url);
+        } else if !config.is_placed() {
+            let sockets = sockets.insert(Sockets::new().map_err(Error::failed)?);
+            config = config.alone_at(&sockets.url("client"), &sockets.url("peer"));
         }
         let (command_line, mut settings) = config.load()?;
         let shared = Arc::<Shared>::default();
@@ -92,7 +97,15 @@ impl Member {
         let thread = thread::Builder::new().name("member".into()).stack_size(proto::STACK_BYTES);
         let thread = thread.spawn(move || scope::within(Some(scope), life)).map_err(Error::failed)?;
         let start_timeout = config.start_timeout;
-        Ok(Member { shared, stop, thread: Some(thread), start_timeout, paused: None, _ports: ports })
+        Ok(Member {
+            shared,
+            stop,
+            thread: Some(thread),
+            start_timeout,
+            paused: None,
+            _ports: ports,
+            _sockets: sockets,
+        })
     }
 
     /// Waits until the member serves clients.

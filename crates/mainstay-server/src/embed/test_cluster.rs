@@ -84,7 +84,7 @@ impl TestCluster {
         let mut cluster = TestCluster { seats: Vec::new(), dir };
         for (number, ports) in ports.into_iter().enumerate() {
             let config = Config::new(cluster.dir.join(format!("m{number}")))
-                .at(&ports[0], &ports[1])
+                .at(&ports[0].url, &ports[1].url)
                 .flag("name", format_args!("m{number}"))
                 .flag("initial-cluster", initial.join(","))
                 .flag("unsafe-no-fsync", true);

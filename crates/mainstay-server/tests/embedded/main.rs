@@ -6,6 +6,8 @@ mod reconnections;
 use std::{
     io::{ErrorKind, Read, Write},
     net::{TcpListener, TcpStream},
+    os::unix::fs::MetadataExt,
+    path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -90,11 +92,27 @@ async fn data_survives_a_stop_and_a_drop() {
 }
 
 #[tokio::test]
+async fn a_member_listens_only_in_a_private_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    // A directory that was used with ports still starts.
+    Member::start(Config::new(dir.path()).free_ports()).unwrap().stop().unwrap();
+    let member = Member::start(Config::new(dir.path())).unwrap();
+    let endpoint = member.endpoints().remove(0);
+    put(&endpoint, "key", "value").await;
+    let sockets = Path::new(endpoint.strip_prefix("unix://").unwrap()).parent().unwrap();
+    assert_eq!(sockets.metadata().unwrap().mode() & 0o777, 0o700);
+    assert_eq!(sockets.read_dir().unwrap().count(), 2, "one for clients, and one for peers");
+    drop(member);
+    assert!(!sockets.exists());
+}
+
+#[tokio::test]
 async fn members_share_no_data_metrics_or_log() {
     let dir = tempfile::tempdir().unwrap();
     let logs = [Lines::default(), Lines::default()];
     let start = |number: usize, name| {
-        Member::start(logs[number].of(Config::new(dir.path().join(name)).flag("name", name))).unwrap()
+        Member::start(logs[number].of(Config::new(dir.path().join(name)).flag("name", name).free_ports()))
+            .unwrap()
     };
     let members = [start(0, "first-one"), start(1, "second-one")];
     let [one, other] = members.each_ref().map(|member| member.endpoints().remove(0));
