@@ -32,7 +32,10 @@ func TestCertificates(t *testing.T) {
 	}
 	at := []string{"--dir", dir, "--endpoints", "https://" + cluster.Members[1].Addr,
 		"--cacert", file("ca.crt"), "--cert", file("member.crt"), "--key", file("member.key")}
-	mainstay(t, append([]string{"cert", "user", "ann", "--role", "reader"}, at...)...)
+	grant := append([]string{"cert", "user", "ann", "--role", "reader"}, at...)
+	refused(t, "authentication is not enabled", grant...)
+	// This would fail if the refusal had left a file.
+	mainstay(t, append(grant, "--yes")...)
 	user, err := c.Auth.UserGet(ctx, &pb.AuthUserGetRequest{Name: "ann"})
 	if err != nil || len(user.Roles) != 1 || user.Roles[0] != "reader" {
 		t.Errorf("the user is %v, %v", user, err)

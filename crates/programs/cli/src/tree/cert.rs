@@ -74,6 +74,8 @@ static USER: Command<Run> = Command {
             .help("name no user in it: for JSON clients and proxies, which log in with a password"),
         flag::PKCS12.help("also write NAME.p12 for a browser, and print its random password"),
         flag::ROLE.help("comma-separated roles for the user"),
+        flag::YES
+            .help("grant the roles although authentication is not enabled, so that they limit nothing yet"),
     ],
     positional: Positional::Exactly(1),
     example: "  mainstay cert user ann --role reader",

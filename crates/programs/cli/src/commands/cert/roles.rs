@@ -7,6 +7,7 @@ use proto::{authpb::UserAddOptions, etcdserverpb as pb};
 use crate::{
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{quoted, shown},
 };
 
@@ -25,7 +26,7 @@ impl Grant {
     /// Checks that the roles exist, and that the user has no others. Changes nothing.
     ///
     /// # Errors
-    /// When one of the two does not hold, or the cluster does not answer.
+    /// When one of the two does not hold, the roles would limit nothing, or the cluster does not answer.
     pub(super) async fn check(context: &Context, user: &str, roles: Vec<String>) -> Done<Grant> {
         let unchanged = |failed: Failed| {
             let what = format!("{}; nothing was created", failed.what);
@@ -34,6 +35,9 @@ impl Grant {
         let client = context.connect().await.map_err(unchanged)?;
         check_roles(&client, &roles).await.map_err(unchanged)?;
         let user_exists = check_user(&client, user, &roles).await.map_err(unchanged)?;
+        if !context.flags.get(flag::YES) && !roles.iter().any(|role| role == ROOT) {
+            check_enforced(&client).await.map_err(unchanged)?;
+        }
         Ok(Grant { client, user: user.to_owned(), roles, user_exists })
     }
 
@@ -67,6 +71,18 @@ impl Grant {
         }
         Err(Failed::new(format!("the user now has the roles {found:?}")))
     }
+}
+
+async fn check_enforced(client: &Client) -> Done {
+    if client.auth_status(pb::AuthStatusRequest {}).await?.enabled {
+        return Ok(());
+    }
+    Err(Failed::new("authentication is not enabled, so the certificate could read and write every key").next(
+        advice!(
+            "`{}` first; or the same command with --yes, if clients get their certificates before that",
+            mainstay!("etcdctl auth enable")
+        ),
+    ))
 }
 
 async fn check_roles(client: &Client, roles: &[String]) -> Done {
