@@ -83,6 +83,7 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
     let target = Target::open_with(&wanted.to, access).context("--backup-to")?;
     let target = target.outside_of(&settings.member.data_dir).packed(packing);
     check_meant(settings, &target)?;
+    check_encrypted(settings, wanted)?;
     let planned = backup::Settings {
         client,
         target,
@@ -104,6 +105,23 @@ fn check_meant(settings: &Settings, target: &Target) -> Result<()> {
     }
     let doubt = target.doubt_within(FIRST_LOOK).filter(|doubt| !doubt.exists);
     doubt.map_or(Ok(()), |doubt| Err(anyhow!("--backup-to is not a safe location: {}", doubt.reason)))
+}
+
+/// Refuses a new encrypted cluster whose backup would be in plaintext. Any other member serves: its cluster may have such
+/// a backup already, and the writer begins none.
+fn check_encrypted(settings: &Settings, wanted: &config::Backup) -> Result<()> {
+    let cluster = &settings.cluster;
+    let founds =
+        cluster.state == ClusterState::New && cluster.join.is_empty() && !cluster.replace_lost_member;
+    anyhow::ensure!(
+        settings.encryption.is_none()
+            || !wanted.encrypt_to.is_empty()
+            || !founds
+            || settings.member.data_dir.join("member").exists(),
+        "the data directory is encrypted, but the backup would not be: give --backup-encrypt-to a public key, or `none` \
+         for a backup in plaintext"
+    );
+    Ok(())
 }
 
 fn read_login(path: &Path) -> Result<(String, String)> {

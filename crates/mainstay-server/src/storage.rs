@@ -86,9 +86,6 @@ impl Storage {
             rotate_every,
         });
         let backup_in_clear = settings.backup.as_ref().is_some_and(|backup| backup.encrypt_to.is_empty());
-        if encryption.is_some() && backup_in_clear {
-            log!(Warn, "the data directory is encrypted, but the backup is not: set --backup-encrypt-to");
-        }
         if encryption.is_some() {
             warn_of_plaintext(config);
         }

@@ -113,6 +113,7 @@ fn start_cluster(clock: &Clock) -> Cluster {
         format!("--advertise-client-urls={OWN_URL}"),
         format!("--backup-to={}", clock.path("backup").display()),
         format!("--encryption-key-file={}", clock.path("key").display()),
+        "--backup-encrypt-to=none".to_owned(),
         "--encryption-rotate-every=240h".to_owned(),
         "--auto-compaction-retention=1h".to_owned(),
         "--corrupt-check-time=10m".to_owned(),

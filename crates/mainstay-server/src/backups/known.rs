@@ -109,6 +109,13 @@ impl Known {
         self.change(|state| state.inspection = Some(inspection));
     }
 
+    /// The directory of the backup, if a group that nobody may have chosen can read it.
+    pub(crate) fn loosely_shared(&self) -> Option<std::path::PathBuf> {
+        let inspection = self.state().inspection.clone()?;
+        let target = &inspection.archive.as_ref()?.target;
+        target.directory().filter(|_| target.is_loosely_shared()).map(Into::into)
+    }
+
     pub(super) fn target(&self) -> &str {
         &self.target
     }

@@ -19,7 +19,7 @@ use super::{
     restart::{NextStart, of_missing},
     usage::PeerUsages,
 };
-use crate::membership::peer_port::Exposure;
+use crate::{backups::Known, membership::peer_port::Exposure, setup::Setup};
 
 /// Room for the next two segments of the log.
 const LOG_BYTES: u64 = 128 << 20;
@@ -35,6 +35,7 @@ pub(crate) struct Own {
     snap_dir: PathBuf,
     wal_dir: PathBuf,
     ignored: Vec<config::Ignored>,
+    backup: Option<Arc<Known>>,
     usages: PeerUsages,
     pub(super) next_start: NextStart,
     sending_log_bytes: u64,
@@ -48,14 +49,15 @@ impl Own {
         usages: PeerUsages,
         next_start: NextStart,
         config: &node::Config,
-        ignored: &[config::Ignored],
+        setup: &Setup,
     ) -> Own {
         Own {
             exposure,
             advertised_peer_urls: config.advertise_peer_urls.clone(),
             snap_dir: config.snap_dir(),
             wal_dir: config.wal_dir(),
-            ignored: ignored.to_vec(),
+            ignored: setup.ignored.clone(),
+            backup: setup.backup.clone(),
             usages,
             next_start,
             sending_log_bytes: config.memory.sending_log,
@@ -82,6 +84,9 @@ impl Own {
         found.extend(of_database.or_else(|| of_free_space(&self.wal_dir, LOG_BYTES)));
         found.extend(summary.outrun().into_iter().map(|member| of_outrun(member, self.sending_log_bytes)));
         found.extend(self.ignored.iter().map(of_ignored));
+        found.extend(
+            self.backup.as_ref().and_then(|backup| backup.loosely_shared()).as_deref().map(of_sharing),
+        );
         let peers = members.iter().map(|member| MemberId(member.id)).filter(|id| *id != summary.member_id);
         found.extend(peers.filter_map(peer::clock_drift).min().and_then(of_drift));
         found.extend(listed.and_then(|listed| of_peer_urls(listed, &self.advertised_peer_urls)));
@@ -129,6 +134,20 @@ fn of_drift(drift: Duration) -> Option<Finding> {
             .into(),
         cure: vec![Step::of(Action::FixClock)],
     })
+}
+
+fn of_sharing(dir: &Path) -> Finding {
+    let dir = shell_path(dir);
+    Finding {
+        kind: Kind::BackupShared,
+        weight: Weight::Warn,
+        what: "the group of the backup's directory can read the backup".into(),
+        at: Vec::new(),
+        why: "the directory is not set up for sharing, so its group may have other users than the members"
+            .into(),
+        next: advice!("if the group is meant, `chmod 2770 {dir}`; otherwise `chmod -R go= {dir}`"),
+        cure: Vec::new(),
+    }
 }
 
 fn of_ignored(ignored: &config::Ignored) -> Finding {

@@ -174,7 +174,7 @@ fn the_own_store_is_encrypted_and_backed_up_by_the_flags_of_a_member() {
     assert!(run("encryption new-key data.key").status.success());
     let flags = [("encryption-key-file", "data.key"), ("backup-to", "backup")]
         .map(|(flag, name)| format!("--{flag}={}", outside.path().join(name).display()));
-    let mut api = Api::with(&[], &[&flags[0], &flags[1]]);
+    let mut api = Api::with(&[], &[&flags[0], &flags[1], "--backup-encrypt-to=none"]);
     api.create(MAPS, &json!({"metadata": {"name": "kept"}, "data": {"word": SECRET}}));
     let read = || run("get /registry/configmaps/default/kept --from backup").stdout;
     until(|| String::from_utf8_lossy(&read()).contains(SECRET).then_some(()));
@@ -182,7 +182,8 @@ fn the_own_store_is_encrypted_and_backed_up_by_the_flags_of_a_member() {
     let database = fs::read(api.dir.path().join("data/member/snap/db")).unwrap();
     assert!(!String::from_utf8_lossy(&database).contains(SECRET));
 
-    assert!(run("restore --from backup --data-dir restored").status.success());
+    assert!(!run("restore --from backup --data-dir restored").status.success());
+    assert!(run("restore --from backup --data-dir restored --plaintext").status.success());
     let member = api.dir.path().join("data/member");
     fs::remove_dir_all(&member).unwrap();
     fs::rename(outside.path().join("restored/member"), member).unwrap();

@@ -42,6 +42,7 @@ pub mod history;
 mod inspect;
 mod location;
 pub mod past;
+mod plaintext;
 mod private;
 mod published;
 mod restore;

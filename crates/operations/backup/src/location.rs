@@ -125,6 +125,10 @@ pub trait Store: Send + Sync {
     fn tidy(&self) -> io::Result<()>;
     /// Lets the other users of a shared store read and replace what this user has stored privately.
     fn share(&self) {}
+    /// Whether the last [`Store::share`] has found the objects open to a group that nobody may have chosen. Never blocks.
+    fn is_loosely_shared(&self) -> bool {
+        false
+    }
     /// Milliseconds between two writes of changes. Stores with expensive writes use a longer interval.
     fn pace(&self) -> u64;
     /// The directory in which the objects are files, if there is one.
@@ -493,6 +497,12 @@ impl Target {
             }
             store.tidy()
         })
+    }
+
+    /// Whether a group that nobody may have chosen can read the backup, as far as a running backup has seen. Never blocks.
+    #[must_use]
+    pub fn is_loosely_shared(&self) -> bool {
+        self.store.is_loosely_shared()
     }
 
     /// See [`Store::share`].

@@ -58,6 +58,8 @@ pub struct Restore {
     pub plan: Option<String>,
     /// The member to create. If its cluster token is empty, a unique one is generated.
     pub member: NewMember,
+    /// Accepts a member without a key, although the store was encrypted.
+    pub plaintext: bool,
 }
 
 /// Maximum number of attempts to read a target while other processes modify it.
@@ -116,6 +118,7 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let database = restore.member.file(staging.0.join(DATABASE));
     let warn = |text: &str| report(&format!("Warning: {text}"));
     let (mut chosen, (built, replaced)) = gather(restore, &warn, |archive, chosen| {
+        crate::plaintext::check_restore(restore, archive, chosen.choice.full.name.lineage)?;
         let replaced = archive.catalogue.replaced_by(chosen.choice.full.name.lineage);
         Ok((build(archive, chosen, &database, report)?, replaced))
     })?;
@@ -158,7 +161,16 @@ impl Restore {
     /// The settings for the keys of a moment as they were, without a member.
     fn of_moment(target: Target, until: Until, lineage: Option<String>) -> Restore {
         let member = NewMember::default();
-        Restore { target, until, lineage, keep_revisions: true, exact: true, plan: None, member }
+        Restore {
+            target,
+            until,
+            lineage,
+            keep_revisions: true,
+            exact: true,
+            plan: None,
+            member,
+            plaintext: true,
+        }
     }
 }
 

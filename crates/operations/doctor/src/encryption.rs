@@ -35,7 +35,7 @@ pub fn of_encryption(reports: &[(String, Report)], found: &mut Vec<Finding>) {
                 "the store is encrypted, but its backup is not",
                 "the backup has every key and value in plaintext",
                 advice!(
-                    "set `--backup-encrypt-to` to the public key of the other members, or to the output of `{}`, and restart the member; then remove the backups in plaintext",
+                    "set `--backup-encrypt-to` to the public key of the other members, or to the output of `{}`, and restart the member; then remove the backups in plaintext. Set it to `none` if plaintext is intended",
                     mainstay!("backup new-key FILE")
                 ),
             );

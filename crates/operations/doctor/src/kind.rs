@@ -76,6 +76,7 @@ table! {
     Clock "clock" AlertsIfLasting "a member's clock is more than 30 seconds from those of all its peers";
     Backup "backup" Alerts "the backup cannot be restored up to now";
     BackupPlaintext "backup-plaintext" Alerts "the store is encrypted, but its backup is not";
+    BackupShared "backup-shared" Alerts "a group can read the backup, although its directory is not [set up for that](backup.md#share-a-directory)";
     MemberPlaintext "member-plaintext" Alerts "some members are encrypted, and others are not";
     EncryptionKey "encryption-key" Alerts "the source of a member's key fails, has another key, or a rotation has failed";
     MemberCertificate "member-certificate" Alerts "a member's certificate expires soon, has expired, or is revoked";

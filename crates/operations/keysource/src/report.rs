@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Report {
     /// `None` if its directory is unencrypted.
     pub key: Option<KeyReport>,
-    /// Whether the member writes an unencrypted backup.
+    /// Whether the member writes an unencrypted backup, without having been told to.
     pub backup_in_clear: bool,
 }
 

@@ -97,6 +97,7 @@ pub(crate) const OVERWRITE: Bool = Bool("overwrite");
 pub(crate) const PASSWORD: Text = Text("password");
 pub(crate) const PASSWORD_FILE: Text = Text("password-file");
 pub(crate) const PKCS12: Bool = Bool("pkcs12");
+pub(crate) const PLAINTEXT: Bool = Bool("plaintext");
 pub(crate) const PLAN: Text = Text("plan");
 pub(crate) const PREFIX: Bool = Bool("prefix");
 pub(crate) const RATE: Int = Int("rate");

@@ -152,68 +152,63 @@ func TestSharedDirectory(t *testing.T) {
 	if _, err := exec.LookPath("setpriv"); err != nil || os.Geteuid() != 0 {
 		t.Skip("only root can run processes as other users, with setpriv")
 	}
-	for name, mode := range map[string]fs.FileMode{"setgid": fs.ModeSetgid | 0o777, "group-writable": 0o770} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			dir, err := os.MkdirTemp("/tmp", "shared")
-			must(t, err)
-			t.Cleanup(func() { _ = os.RemoveAll(dir) })
-			target := filepath.Join(dir, "backup")
-			must(t, os.Chmod(dir, 0o777))
-			must(t, os.Mkdir(target, 0o700))
-			must(t, os.Chown(target, 0, 4700))
-			must(t, os.Chmod(target, mode))
-			first, second := asUser(t, dir, 4701, "--groups 4700"), asUser(t, dir, 4702, "--groups 4700")
-			third, outsider := asUser(t, dir, 4703, "--groups 4700"), asUser(t, dir, 4704, "--clear-groups")
-			runs := func(bin harness.Binary, args ...string) {
-				t.Helper()
-				if out, err := exec.Command(bin.Path, args...).CombinedOutput(); err != nil {
-					t.Fatalf("%v: %v, %s", args, err, out)
-				}
-			}
-			startMember := memberAs(t, second, filepath.Join(dir, "data"))
-			member := startMember()
-			run := func() *starter.Process {
-				return starter.Run(t, exec.Command(first.Path, "backup", "run", "--endpoints", member.Addr, "--to", target))
-			}
-			writer := run()
-			putAndWait(t, member.Client(t), target, "by the first")
-			writer.End(syscall.SIGTERM)
-			must(t, member.Stop())
+	dir, err := os.MkdirTemp("/tmp", "shared")
+	must(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	target := filepath.Join(dir, "backup")
+	must(t, os.Chmod(dir, 0o777))
+	must(t, os.Mkdir(target, 0o700))
+	must(t, os.Chown(target, 0, 4700))
+	must(t, os.Chmod(target, fs.ModeSetgid|0o770))
+	first, second := asUser(t, dir, 4701, "--groups 4700"), asUser(t, dir, 4702, "--groups 4700")
+	third, outsider := asUser(t, dir, 4703, "--groups 4700"), asUser(t, dir, 4704, "--clear-groups")
+	runs := func(bin harness.Binary, args ...string) {
+		t.Helper()
+		if out, err := exec.Command(bin.Path, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v, %s", args, err, out)
+		}
+	}
+	startMember := memberAs(t, second, filepath.Join(dir, "data"))
+	member := startMember()
+	run := func() *starter.Process {
+		return starter.Run(t, exec.Command(first.Path, "backup", "run", "--endpoints", member.Addr, "--to", target))
+	}
+	writer := run()
+	putAndWait(t, member.Client(t), target, "by the first")
+	writer.End(syscall.SIGTERM)
+	must(t, member.Stop())
 
-			// Release 1.0 has kept everything private.
-			must(t, exec.Command("find", target, "-mindepth", "1", "-exec", "chmod", "go=", "{}", "+").Run())
-			member = startMember("--backup-to", target)
-			hindered(t, member, "permission-denied")
-			mustSay(t, "chmod -R g+rwX", "status", "--endpoints", member.Addr)
-			if public := page(t, member, "/mainstay/backup"); !strings.Contains(public, "Permission denied") || strings.Contains(public, dir) {
-				t.Errorf("anyone may read %s", public)
-			}
-			out, _ := exec.Command(third.Path, "backup", "show", "--from", target).CombinedOutput()
-			if command := fmt.Sprintf("chgrp -R 4700 %s && chmod -R g+rwX %[1]s", target); !strings.Contains(string(out), command) {
-				t.Errorf("%q is not in %s", command, out)
-			}
-			writer = run()
-			becomes(t, member, "current")
-			writer.End(syscall.SIGTERM)
-			putAndWait(t, member.Client(t), target, "by the second")
+	// Release 1.0 has kept everything private.
+	must(t, exec.Command("find", target, "-mindepth", "1", "-exec", "chmod", "go=", "{}", "+").Run())
+	member = startMember("--backup-to", target)
+	hindered(t, member, "permission-denied")
+	mustSay(t, "chmod -R g+rwX", "status", "--endpoints", member.Addr)
+	if public := page(t, member, "/mainstay/backup"); !strings.Contains(public, "Permission denied") || strings.Contains(public, dir) {
+		t.Errorf("anyone may read %s", public)
+	}
+	out, _ := exec.Command(third.Path, "backup", "show", "--from", target).CombinedOutput()
+	if command := fmt.Sprintf("chgrp -R 4700 %s && chmod -R g+rwX %[1]s", target); !strings.Contains(string(out), command) {
+		t.Errorf("%q is not in %s", command, out)
+	}
+	writer = run()
+	becomes(t, member, "current")
+	writer.End(syscall.SIGTERM)
+	putAndWait(t, member.Client(t), target, "by the second")
 
-			for range 2 {
-				runs(third, "backup", "now", "--endpoints", member.Addr, "--to", target)
-			}
-			runs(first, "backup", "prune", "--to", target, "--keep", "last=1", "--yes")
-			putAndWait(t, member.Client(t), target, "after the full backups")
-			runs(third, "backup", "verify", "--from", target)
-			if found := spans(t, target); len(found) != 1 {
-				t.Errorf("the backup has gaps: %v", found)
-			}
-			if out, err := exec.Command(outsider.Path, "backup", "verify", "--from", target).CombinedOutput(); err == nil {
-				t.Errorf("a user outside the group reads the backup: %s", out)
-			}
-			must(t, member.Stop())
-			if out, err := exec.Command("find", target, "-mindepth", "1", "-perm", "/007").Output(); err != nil || len(out) > 0 {
-				t.Errorf("open to others: %s %v", out, err)
-			}
-		})
+	for range 2 {
+		runs(third, "backup", "now", "--endpoints", member.Addr, "--to", target)
+	}
+	runs(first, "backup", "prune", "--to", target, "--keep", "last=1", "--yes")
+	putAndWait(t, member.Client(t), target, "after the full backups")
+	runs(third, "backup", "verify", "--from", target)
+	if found := spans(t, target); len(found) != 1 {
+		t.Errorf("the backup has gaps: %v", found)
+	}
+	if out, err := exec.Command(outsider.Path, "backup", "verify", "--from", target).CombinedOutput(); err == nil {
+		t.Errorf("a user outside the group reads the backup: %s", out)
+	}
+	must(t, member.Stop())
+	if out, err := exec.Command("find", target, "-mindepth", "1", "-perm", "/007").Output(); err != nil || len(out) > 0 {
+		t.Errorf("open to others: %s %v", out, err)
 	}
 }

@@ -20,7 +20,7 @@ import (
 func TestKeyFileChanges(t *testing.T) {
 	t.Parallel()
 	key, stranger := newKey(t), newKey(t)
-	s := harness.Start(t, ours(t, key.flag(), "--ui", "--backup-to", t.TempDir()), harness.Options{})
+	s := harness.Start(t, ours(t, key.flag(), "--ui"), harness.Options{})
 	at := "--endpoints=" + s.Addr
 	write(t, s, 0, 40)
 
@@ -45,7 +45,7 @@ func TestKeyFileChanges(t *testing.T) {
 		t.Errorf("after the rotation, the status is %+v", now)
 	}
 	doctor := run(t, "doctor", at)
-	contains(t, doctor, "encryption of m0: key "+stranger.id, "the store is encrypted, but its backup is not")
+	contains(t, doctor, "encryption of m0: key "+stranger.id)
 	_, metrics = harness.Fetch(t, "http://"+s.Addr+"/metrics")
 	contains(t, metrics, "mainstay_encryption_key_source_failing 0", "mainstay_encryption_data_key 2",
 		`mainstay_encryption_key_info{key_id="`+stranger.id+`",source="file"} 1`)

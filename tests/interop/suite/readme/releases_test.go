@@ -188,7 +188,7 @@ func (y *year) checkBackup(written record) {
 	y.sh(`mainstay put last yes
 until mainstay get last --from mnt/backups --key-file backup.key > /dev/null 2>&1; do sleep 0.5; done
 mainstay backup verify --from mnt/backups --key-file backup.key
-mainstay restore --from mnt/backups --key-file backup.key --data-dir restored
+mainstay restore --from mnt/backups --key-file backup.key --data-dir restored --plaintext
 mainstay server --data-dir restored --client-cert-auth --trusted-ca-file certs/ca.crt --cert-file certs/db1.crt --key-file certs/db1.key \
   --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379 > restored.log 2>&1 < /dev/null &
 until mainstay etcdctl get --prefix shop/ --endpoints https://127.0.0.1:2379 --insecure-skip-tls-verify > restored.txt; do sleep 0.2; done

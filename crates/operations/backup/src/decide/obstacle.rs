@@ -96,7 +96,7 @@ impl Cause {
         Some(match self {
             Cause::PermissionDenied => {
                 "give all files of the location to the user who writes the backup, as with chown -R. If the user numbers differ, \
-                 share the location with a common group: `chgrp -R GROUP LOCATION && chmod -R g+rwX LOCATION`"
+                 share the location with a common group: `chgrp -R GROUP LOCATION && chmod -R g+rwX LOCATION && chmod 2770 LOCATION`"
             }
             Cause::AccessDenied => {
                 "grant the credentials the missing permission on the bucket; the full error in the log names it"

@@ -46,16 +46,16 @@ impl Directory {
     fn prepare(&self, bytes: &[u8]) -> io::Result<Draft> {
         let draft = Draft(self.draft()?);
         let mut file = make_file(&draft.0.path)?;
-        self.give_access(&file, Sharing::of(&self.path));
+        self.give_access(&file);
         file.write_all(bytes)?;
         file.sync_all()?;
         Ok(draft)
     }
 
     /// Gives the other users of the location their access to a new file or directory.
-    fn give_access(&self, made: &File, sharing: Option<Sharing>) {
+    fn give_access(&self, made: &File) {
         self.hand_over(made);
-        if let Some(sharing) = sharing {
+        if let Some(sharing) = Sharing::of(&self.path) {
             sharing.grant(made);
         }
     }
@@ -81,15 +81,8 @@ impl Directory {
         if folder.is_dir() {
             return Ok(());
         }
-        let sharing = Sharing::of(&self.path);
-        let parents = folder.ancestors().skip(1).take_while(|parent| !parent.exists()).count();
         fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-        self.give_access(&open_no_link(folder)?, sharing);
-        if let Some(sharing) = sharing {
-            for parent in folder.ancestors().skip(1).take(parents) {
-                sharing.grant(&open_no_link(parent)?);
-            }
-        }
+        self.give_access(&open_no_link(folder)?);
         Ok(())
     }
 
@@ -204,7 +197,7 @@ impl Store for Directory {
 
     fn take(&self, name: &str, file: &LocalFile) -> io::Result<()> {
         let opened = open_no_link(&file.path)?;
-        self.give_access(&opened, Sharing::of(&self.path));
+        self.give_access(&opened);
         opened.sync_all()?;
         self.publish(name, &file.path)
     }
@@ -233,6 +226,10 @@ impl Store for Directory {
         if let Some(sharing) = sharing.filter(|sharing| before != Some(*sharing)) {
             sharing.mend(&self.path);
         }
+    }
+
+    fn is_loosely_shared(&self) -> bool {
+        self.mended.lock().ignore_poison().is_some_and(|sharing| !sharing.is_deliberate)
     }
 
     fn tidy(&self) -> io::Result<()> {

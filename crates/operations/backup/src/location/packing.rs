@@ -30,6 +30,8 @@ const DELTA_MAX: u64 = 1 << 30;
 pub struct Packing {
     is_compressed: bool,
     recipients: Vec<Recipient>,
+    /// Whether the operator has asked for no encryption, which an encrypted store needs.
+    is_plaintext_wanted: bool,
     identities: Vec<Identity>,
     /// Masks the checksums that are stored in plaintext alongside encrypted objects.
     mask: Option<Mask>,
@@ -71,12 +73,15 @@ impl Packing {
     }
 
     /// Creates the settings for new objects. `encrypt_to` is a list, separated by commas, of public keys and of files with
-    /// public or private keys. If it is empty, objects are not encrypted.
+    /// public or private keys. If it is empty or `none`, objects are not encrypted.
     ///
     /// # Errors
     /// Describes what is wrong with the keys.
     pub fn new(is_compressed: bool, encrypt_to: &str) -> std::result::Result<Packing, String> {
         let mut packing = Packing { is_compressed, ..Packing::default() };
+        if encrypt_to == "none" {
+            return Ok(Packing { is_plaintext_wanted: true, ..packing });
+        }
         for part in encrypt_to.split(',').map(str::trim) {
             if part.is_empty() && encrypt_to.is_empty() {
                 continue;
@@ -230,6 +235,11 @@ impl Target {
 
     pub(crate) fn form(&self) -> Form {
         self.packing.form()
+    }
+
+    /// Whether new objects are in plaintext only because no key was named.
+    pub(crate) fn is_plaintext_by_default(&self) -> bool {
+        !self.form().age && !self.packing.is_plaintext_wanted
     }
 
     /// See [`Seal::recipients`](crate::Seal::recipients).

@@ -15,7 +15,7 @@ const SETGID: u32 = 0o2000;
 const GROUP_ALL: u32 = 0o070;
 const GROUP_READS: u32 = 0o040;
 const GROUP_WRITES: u32 = 0o020;
-const OTHERS_WRITE: u32 = 0o002;
+const OTHERS_ALL: u32 = 0o007;
 
 /// The folders of a backup, besides its lineages.
 const FOLDERS: [&str; 5] = [super::directory::STAGING_DIR, "checks", "owner", "probes", "restores"];
@@ -26,18 +26,23 @@ pub(super) struct Sharing {
     pub(super) group: u32,
     /// The group's permissions, and the setgid bit.
     mode: u32,
+    /// Whether the directory is setgid and closed to others. A umask or a volume's defaults do not make it so.
+    pub(super) is_deliberate: bool,
 }
 
 impl Sharing {
-    /// How the location at `path` is shared; `None` if it is private. A location that does not exist yet follows the
-    /// directory in which it is created.
+    /// How the location at `path` is shared; `None` if it is private. A backup that is shared stays so while its directory
+    /// grants the group access, because other members may rely on that.
     pub(super) fn of(path: &Path) -> Option<Sharing> {
-        let (existing, about) = path.ancestors().find_map(|path| Some((path, path.metadata().ok()?)))?;
+        let about = path.metadata().ok().filter(|about| about.is_dir() && about.mode() & GROUP_ALL != 0)?;
         let mode = about.mode();
-        // A directory such as /tmp is open to everybody, which says nothing about its group.
-        let is_for_group = mode & GROUP_WRITES != 0 && (existing == path || mode & OTHERS_WRITE == 0);
-        let is_shared = about.is_dir() && mode & GROUP_ALL != 0 && (mode & SETGID != 0 || is_for_group);
-        is_shared.then_some(Sharing { group: about.gid(), mode: mode & (GROUP_ALL | SETGID) })
+        let is_deliberate = mode & SETGID != 0 && mode & OTHERS_ALL == 0;
+        let has_been_shared = || {
+            let is_granted = |owner: Metadata| owner.gid() == about.gid() && owner.mode() & GROUP_READS != 0;
+            mode & (SETGID | GROUP_WRITES) != 0 && path.join("owner").metadata().is_ok_and(is_granted)
+        };
+        let sharing = Sharing { group: about.gid(), mode: mode & (GROUP_ALL | SETGID), is_deliberate };
+        (is_deliberate || has_been_shared()).then_some(sharing)
     }
 
     /// Grants the group its access to a file or a folder. Files are never changed in place, so reading them is enough.
@@ -129,16 +134,20 @@ mod tests {
     }
 
     #[test]
-    fn the_group_gets_what_the_directory_grants_it_and_others_get_nothing() {
+    fn a_new_backup_is_shared_only_if_its_directory_is_setgid_and_closed_to_others() {
         for (granted, below, of_files, of_folders) in [
             (0o700, "", 0o600, 0o700),
             (0o755, "", 0o600, 0o700),
             (0o2700, "", 0o600, 0o700),
             (0o2750, "", 0o640, 0o750),
-            (0o770, "", 0o640, 0o770),
-            (0o2777, "", 0o640, 0o770),
-            (0o2770, "a/b", 0o640, 0o770),
-            (0o775, "a/b", 0o640, 0o770),
+            (0o2770, "", 0o640, 0o770),
+            (0o770, "", 0o600, 0o700),
+            (0o775, "", 0o600, 0o700),
+            (0o777, "", 0o600, 0o700),
+            (0o2755, "", 0o600, 0o700),
+            (0o2775, "", 0o600, 0o700),
+            (0o2770, "a/b", 0o600, 0o700),
+            (0o775, "a/b", 0o600, 0o700),
             (0o1777, "a/b", 0o600, 0o700),
         ] {
             let dir = tempfile::tempdir().unwrap();
@@ -151,6 +160,22 @@ mod tests {
             let group = |path: &Path| path.metadata().unwrap().gid();
             let has_group = files.iter().chain(&folders).all(|path| group(path) == group(dir.path()));
             assert!(has_group || of_files == 0o600, "{granted:o} {below}");
+        }
+    }
+
+    #[test]
+    fn a_backup_that_is_shared_stays_so_and_is_reported() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Directory::new(dir.path().to_owned());
+        set_mode(dir.path(), 0o2770);
+        fill(dir.path());
+        for (granted, of_file, is_reported) in
+            [(0o2770, 0o640, false), (0o775, 0o640, true), (0o700, 0o600, false)]
+        {
+            set_mode(dir.path(), granted);
+            store.write(STATE, b"2").unwrap();
+            store.share();
+            assert_eq!((mode(&dir.path().join(STATE)), store.is_loosely_shared()), (of_file, is_reported));
         }
     }
 

@@ -147,6 +147,7 @@ impl Scene {
             keep_revisions: false,
             exact: false,
             plan,
+            plaintext: false,
             member: NewMember {
                 name: "a".to_owned(),
                 data_dir: self.dir.path().join(dir).to_str().unwrap().to_owned(),

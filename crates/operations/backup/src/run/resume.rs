@@ -85,6 +85,7 @@ pub(crate) async fn start(
         at = source.ask().await?;
     }
     check_form(&archive)?;
+    crate::plaintext::check_backup(source.client.settings(), &archive).await?;
     let memory = memory::recall(source, at.cluster, target).await?.memory;
     let claim = Claim::new(source, &archive, &at, memory.owner).await?;
     archive.target = claim.mask(archive.target);

@@ -64,6 +64,7 @@ pub(crate) fn take(
         return Err(Error::Missing(what));
     }
     let quota = runtime.block_on(source.quota());
+    let store_encrypted = runtime.block_on(crate::plaintext::is_store_encrypted(settings))?;
     let draft = target.plain_draft(target.form())?;
     let time = runtime
         .block_on(source.snapshot(&draft.0, |bytes, left| report(Event::FullGrows { bytes, left })))?;
@@ -77,7 +78,15 @@ pub(crate) fn take(
     if !without_quorum {
         check_current(revision, now.revision)?;
     }
-    let seal = Seal { follows, without_quorum, link, quota, recipients: target.recipients_sum(), ..seal };
+    let seal = Seal {
+        follows,
+        without_quorum,
+        link,
+        quota,
+        store_encrypted,
+        recipients: target.recipients_sum(),
+        ..seal
+    };
     let full = Full { name: FullName { lineage, revision, time }, form: target.form(), seal };
     store(target, &full, &draft)?;
     renew_documents(target);

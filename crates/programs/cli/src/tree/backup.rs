@@ -19,7 +19,7 @@ const KEEP: Flag = flag::KEEP.help("full backups to keep; with last=N, any point
 
 const COMPRESS: Flag = flag::COMPRESS.help("compress what is stored; full backups are then .db.gz");
 const ENCRYPT_TO: Flag = flag::ENCRYPT_TO
-    .help("encrypt the backup to these public keys (age1...) or key files, separated by commas")
+    .help("encrypt the backup to these public keys (age1...) or key files, separated by commas; \"none\" allows a plaintext backup of an encrypted store")
     .with_commas();
 pub(super) const KEY_FILE: Flag =
     flag::KEY_FILE.help("file with the private key, if the backup is encrypted");

@@ -39,6 +39,7 @@ pub(super) static RESTORE: Command<Run> = Command {
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,
         encryption::KEY_TIMEOUT,
+        flag::PLAINTEXT.help("make an unencrypted data directory, although the store was encrypted"),
     ],
     positional: Positional::Never,
     action: run_on_backup!(backup::restore),

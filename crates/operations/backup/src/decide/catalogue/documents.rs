@@ -61,6 +61,9 @@ pub struct Seal {
     /// A checksum of the public keys that it is encrypted to; `None` if it is not encrypted, or they are not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipients: Option<u32>,
+    /// Whether the member's data directory was encrypted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub store_encrypted: bool,
 }
 
 /// The progress of a backup.

@@ -211,6 +211,7 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
         keep_revisions: true,
         exact: true,
         plan: None,
+        plaintext: true,
         member: NewMember {
             name: NAME.to_owned(),
             data_dir: data_dir.to_string_lossy().into_owned(),

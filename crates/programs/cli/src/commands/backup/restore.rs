@@ -63,6 +63,7 @@ pub(crate) async fn run(context: Context) -> Done {
         keep_revisions: context.flags.get(flag::KEEP_REVISIONS),
         exact: context.flags.get(flag::EXACT),
         plan: Some(text(flag::PLAN)).filter(|plan| !plan.is_empty()),
+        plaintext: context.flags.get(flag::PLAINTEXT),
         member: NewMember {
             data_dir: text(flag::DATA_DIR),
             wal_dir: text(flag::WAL_DIR),
@@ -130,8 +131,9 @@ pub(crate) async fn run(context: Context) -> Done {
             "restore the other members with exactly this --plan: without it they form separate clusters\n",
         );
         let side = side.map(|side| format!(" --side {side}")).unwrap_or_default();
+        let plaintext = if restore.plaintext { " --plaintext" } else { "" };
         plain.push_str(&format!(
-            "the others: {command}{side}{certs_flag}{}\n",
+            "the others: {command}{side}{plaintext}{certs_flag}{}\n",
             encryption::key_flags(&context)
         ));
     }
