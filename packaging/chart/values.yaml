@@ -77,7 +77,7 @@ restore:
   keySecret: ""      # a Secret whose entry `key` is the private key of an encrypted backup
   at: ""             # a time; the newest state when empty
   exact: false       # also restore locks that have ended since, and no later limits or removals of members
-  flags: []          # more flags of `mainstay restore`, such as the choice that a refused restore asks for
+  flags: []          # more flags of `mainstay restore`, such as --take-over, or the choice that a refused restore asks for
 
 # Serves the page at /ui/ of the port for clients.
 ui: false
