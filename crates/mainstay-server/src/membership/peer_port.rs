@@ -8,7 +8,7 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -31,9 +31,12 @@ pub(crate) use self::{
 };
 
 /// What the certificates of the peer port say about a caller.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Trust {
+    /// Whom the TLS settings admit.
     admits: PeerPort,
+    /// The certificate that this member shows to the others.
+    own: Option<der::Names>,
     /// Whether this member's certificate is from `mainstay cert member`, whose authority marks members.
     marks_members: bool,
 }
@@ -42,6 +45,8 @@ struct Trust {
 pub(crate) struct Exposure {
     listen: Listen,
     trust: Watched<Trust>,
+    /// Set when the member starts to serve other members.
+    server: OnceLock<peer::Server>,
     has_warned: AtomicBool,
 }
 
@@ -54,33 +59,53 @@ impl Exposure {
         let Ok(trust) = Watched::new(files, move || {
             let own =
                 own_certificate.as_deref().and_then(|file| tls::certificates(file).ok()).unwrap_or_default();
-            let marks_members =
-                own.first().and_then(|leaf| der::names(leaf)).is_some_and(|names| is_marked(&names));
-            Ok::<_, Infallible>(Trust { admits: admitted(&settings), marks_members })
+            let own = own.first().and_then(|leaf| der::names(leaf));
+            let marks_members = own.as_ref().is_some_and(is_marked);
+            Ok::<_, Infallible>(Trust { admits: admitted(&settings), own, marks_members })
         });
-        Arc::new(Exposure { listen: listen.clone(), trust, has_warned: AtomicBool::new(false) })
+        Arc::new(Exposure {
+            listen: listen.clone(),
+            trust,
+            server: OnceLock::new(),
+            has_warned: AtomicBool::new(false),
+        })
     }
 
-    fn trust(&self) -> Trust {
-        *self.trust.current()
+    /// The guard of the peer port.
+    pub(crate) fn guard(
+        self: &Arc<Self>,
+        server: peer::Server,
+        summary: Arc<node::Summary>,
+        is_trial: bool,
+    ) -> Guard {
+        self.server.get_or_init(|| server.clone());
+        Guard { exposure: Arc::clone(self), summary, server, is_trial }
     }
 
-    /// Whom the peer port admits.
+    /// Whom the peer port admits while authentication is enabled.
     pub(crate) fn admits(&self) -> PeerPort {
-        self.trust().admits
+        let trust = self.trust.current();
+        let refuses_users = |server: &peer::Server| server.recogniser(trust.own.as_ref()).recognises_all();
+        match trust.admits {
+            PeerPort::ClientCertificates if self.server.get().is_some_and(refuses_users) => PeerPort::Members,
+            admits => admits,
+        }
     }
 
     fn clients_need_certificates(&self) -> bool {
         self.listen.client_tls.as_ref().is_some_and(|tls| tls.trusted_ca.is_some())
     }
 
-    /// Warns once, as soon as clients have to identify themselves while the peer port does not keep them out.
+    /// Warns once, as soon as clients have to identify themselves while the peer port asks for no certificate.
     pub(crate) fn warn(&self, auth_enabled: bool) {
         let is_due = auth_enabled || self.clients_need_certificates();
         if !is_due || self.has_warned.swap(true, Ordering::Relaxed) {
             return;
         }
-        if let Some((what, advice)) = self.admits().problem() {
+        let admits = self.trust.current().admits;
+        if admits > PeerPort::ClientCertificates
+            && let Some((what, advice)) = admits.problem()
+        {
             let advice = advice.encode();
             log!(Warn, &format!("{what}, and cannot tell users from members"), "risk" => PeerPort::RISK, "advice" => advice);
         }

@@ -30,7 +30,7 @@ impl PeerPort {
             PeerPort::Members => None,
             PeerPort::ClientCertificates => Some((
                 "the peer port accepts certificates from the authority of clients",
-                "set `--certs-dir`, or list the members in `--peer-cert-allowed-cn`, or give members an authority of their own in `--peer-trusted-ca-file`".into(),
+                "start all members, each with a peer certificate that names its host. Or set `--certs-dir`, or list the members in `--peer-cert-allowed-cn`, or give members an authority of their own in `--peer-trusted-ca-file`".into(),
             )),
             PeerPort::ThisMachine | PeerPort::Anyone => Some((
                 "the peer port accepts callers without a certificate",

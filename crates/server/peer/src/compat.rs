@@ -30,8 +30,8 @@ pub(crate) const PROOF: &str = "x-mainstay-proof";
 /// Set in the response that confirms a proof.
 pub(crate) const CONFIRMED: &str = "x-mainstay-confirmed";
 
-/// Set in the response to a stream request if the server accepts simple tokens in etcd's form. Earlier releases send
-/// only [`FAILOVER`] ([`node::Peers::needs_legacy_tokens`]).
+/// Set in the response to a stream request. Without it, a member of 1.2.0 issues simple tokens in a form that neither
+/// etcd nor this member accepts.
 pub(crate) const ETCD_TOKENS: &str = "x-mainstay-etcd-tokens";
 
 /// The oldest cluster version that this member can be part of.

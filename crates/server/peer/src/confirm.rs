@@ -8,6 +8,7 @@
 use std::{io, sync::Arc};
 
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use node::RunningCluster;
 use routes::Route;
 use tokio::{task::JoinSet, time::timeout};
 use types::MemberId;
@@ -40,7 +41,7 @@ pub(crate) async fn by_member(shared: &Shared, peer: &Peer, proof: Option<&Heade
     }
     let urls = peer.picker.pick_all();
     let mut answer = ask_each(shared, &urls, proof).await;
-    if proof.is_some() && matches!(answer, Confirmation::Silent | Confirmation::Failed(_)) {
+    if proof.is_some() && matches!(answer, Confirmation::Failed(_)) {
         // The member may have moved while this one was down. This one learns that from the log, which may need the
         // member's stream.
         let listed = timeout(shared.config.dial_timeout, urls_known_to_others(shared, peer.id)).await;
@@ -54,20 +55,25 @@ pub(crate) async fn by_member(shared: &Shared, peer: &Peer, proof: Option<&Heade
     answer
 }
 
+/// Asks all other members but one for the members of this cluster.
+pub(crate) fn ask_for_members(shared: &Shared, except: MemberId) -> JoinSet<Option<RunningCluster>> {
+    let id = shared.config.cluster;
+    let others = shared.peers().into_iter().filter(|peer| peer.id != except);
+    let ask = |url: Url| {
+        let dialer = shared.dialer.clone();
+        async move { join::ask(&dialer, &url).await.ok().filter(|cluster| cluster.id == id) }
+    };
+    others.flat_map(|peer| peer.picker.pick_all()).map(ask).collect()
+}
+
 /// The peer URLs of `id` in the member lists of the remaining members, as soon as one of them differs from ours.
 async fn urls_known_to_others(shared: &Shared, id: MemberId) -> Vec<Url> {
-    let mut asked = JoinSet::new();
-    for other in shared.peer_ids().into_iter().filter(|other| *other != id) {
-        for url in shared.peer(other.0).map(|peer| peer.picker.pick_all()).unwrap_or_default() {
-            let dialer = shared.dialer.clone();
-            asked.spawn(async move { join::ask(&dialer, &url).await });
-        }
-    }
+    let mut asked = ask_for_members(shared, id);
     while let Some(answer) = asked.join_next().await {
-        let Ok(Ok(cluster)) = answer else { continue };
+        let Ok(Some(cluster)) = answer else { continue };
         let listed = cluster.members.iter().filter(|member| member.id == id).flat_map(|member| &member.urls);
         let urls: Vec<Url> = listed.filter_map(|text| Url::parse(text)).collect();
-        if cluster.id == shared.config.cluster && urls.iter().any(|url| shared.member_at(url) != Some(id)) {
+        if urls.iter().any(|url| shared.member_at(url) != Some(id)) {
             return urls;
         }
     }
@@ -79,7 +85,7 @@ async fn ask_each(shared: &Shared, urls: &[Url], proof: Option<&HeaderValue>) ->
     let mut answer = Confirmation::Failed("it has no peer URL".into());
     for url in urls {
         answer = ask(shared, url, proof).await;
-        if !matches!(answer, Confirmation::Silent | Confirmation::Failed(_)) {
+        if !matches!(answer, Confirmation::Failed(_)) {
             break;
         }
     }
@@ -88,7 +94,7 @@ async fn ask_each(shared: &Shared, urls: &[Url], proof: Option<&HeaderValue>) ->
 
 /// Judges a request that names no sender, as some of etcd's do: `Unsupported` if any member cannot confirm.
 pub(crate) async fn by_anyone(shared: &Arc<Shared>) -> Confirmation {
-    let peers: Vec<Arc<Peer>> = shared.peer_ids().into_iter().filter_map(|id| shared.peer(id.0)).collect();
+    let peers = shared.peers();
     if peers.iter().any(|peer| peer.confirmations.cached(None).is_some()) {
         return Confirmation::Unsupported;
     }
@@ -123,7 +129,7 @@ async fn ask(shared: &Shared, url: &Url, proof: Option<&HeaderValue>) -> Confirm
         Ok(Err(error)) if error.kind() != io::ErrorKind::TimedOut => {
             return Confirmation::Failed(error.to_string());
         }
-        Ok(Err(_)) | Err(_) => return Confirmation::Silent,
+        Ok(Err(_)) | Err(_) => return Confirmation::Failed("it does not answer in time".into()),
     };
     match response.status() {
         StatusCode::NO_CONTENT if proof.is_some() && response.headers().contains_key(CONFIRMED) => {

@@ -69,10 +69,8 @@ pub enum Confirmation {
     Confirmed,
     /// It has not.
     Denied,
-    /// It is etcd, or an earlier release.
+    /// It is etcd.
     Unsupported,
-    /// It does not answer in time. An earlier release does that while it repairs its files.
-    Silent,
     /// It cannot be asked; holds the reason.
     Failed(String),
 }

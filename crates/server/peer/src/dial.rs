@@ -1,6 +1,11 @@
 //! Connections to other members, each of which carries one request at a time.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use http::{HeaderValue, Request, Response, header::HOST};
 use http_body_util::BodyExt;
@@ -9,8 +14,10 @@ use hyper::{
     client::conn::http1::{self, SendRequest},
 };
 use hyper_util::rt::TokioIo;
+use os::IgnorePoison;
 use rustls::pki_types::ServerName;
 use socket2::{SockRef, TcpKeepalive};
+use tls::der::Names;
 use tokio::{
     io::{AsyncBufRead, AsyncWrite, BufReader},
     net::UnixStream,
@@ -44,7 +51,9 @@ impl<T: AsyncBufRead + AsyncWrite + Send + Unpin> Io for T {}
 pub(crate) struct Dialer {
     pub(crate) way: DialOptions,
     pub(crate) timeout: Duration,
-    pub(crate) lookups: Lookups,
+    lookups: Lookups,
+    /// The certificate that each URL has last presented.
+    certificates: Arc<Mutex<BTreeMap<String, Names>>>,
 }
 
 /// A connection that carries one request at a time. Dropping it closes it.
@@ -67,6 +76,15 @@ fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Erro
 }
 
 impl Dialer {
+    pub(crate) fn new(way: DialOptions, timeout: Duration) -> Dialer {
+        Dialer { way, timeout, lookups: Lookups::default(), certificates: Arc::default() }
+    }
+
+    /// The certificate of the last connection to `url`.
+    pub(crate) fn certificate_at(&self, url: &Url) -> Option<Names> {
+        self.certificates.lock().ignore_poison().get(&url.to_string()).cloned()
+    }
+
     /// Connects to `url`.
     pub(crate) async fn open(&self, url: &Url) -> io::Result<Link> {
         let stream = self.connect(url).await?;
@@ -86,7 +104,7 @@ impl Dialer {
         if !url.secure {
             return Ok(stream);
         }
-        timeout(HANDSHAKE_TIMEOUT, self.handshake(stream, host))
+        timeout(HANDSHAKE_TIMEOUT, self.handshake(stream, host, url))
             .await
             .map_err(|_| timed_out("TLS handshake"))?
     }
@@ -109,15 +127,20 @@ impl Dialer {
         })
     }
 
-    async fn handshake(&self, stream: Box<dyn Io>, host: &str) -> io::Result<Box<dyn Io>> {
+    async fn handshake(&self, stream: Box<dyn Io>, host: &str, url: &Url) -> io::Result<Box<dyn Io>> {
         let source = self.way.tls.as_ref().ok_or_else(|| other("no TLS settings for a secure peer URL"))?;
         let mut config = source().map_err(other)?;
         if !config.alpn_protocols.is_empty() {
             Arc::make_mut(&mut config).alpn_protocols.clear();
         }
         let name = ServerName::try_from(host.to_owned()).map_err(other)?;
-        let secured = TlsConnector::from(config).connect(name, stream).await;
-        Ok(Box::new(secured.map_err(tls::explained)?))
+        let secured = TlsConnector::from(config).connect(name, stream).await.map_err(tls::explained)?;
+        if let Some(names) =
+            secured.get_ref().1.peer_certificates().and_then(|chain| tls::der::names(chain.first()?))
+        {
+            self.certificates.lock().ignore_poison().insert(url.to_string(), names);
+        }
+        Ok(Box::new(secured))
     }
 
     /// Sends `request` to `url`. Uses the connection in `link` if it is still open, otherwise opens a new one

@@ -16,7 +16,6 @@ use crate::{
     config::DialOptions,
     dial::Dialer,
     founding,
-    lookup::Lookups,
     pipeline::body_of,
     urls::Url,
 };
@@ -103,7 +102,7 @@ where
     F: Future<Output = io::Result<T>> + Send + 'static,
 {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let dialer = Dialer { way, timeout: time_limit, lookups: Lookups::default() };
+    let dialer = Dialer::new(way, time_limit);
     let spawn = |text: &String| {
         let asked = Url::parse(text).map(|url| ask(dialer.clone(), url));
         runtime.spawn(async move {

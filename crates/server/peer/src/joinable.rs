@@ -13,7 +13,6 @@ use crate::{
     compat::{CLUSTER_VERSION_MIN, major_minor},
     config::DialOptions,
     dial::Dialer,
-    lookup::Lookups,
     pipeline::body_of,
     urls::Url,
 };
@@ -37,7 +36,7 @@ pub fn check_joinable(
     time_limit: Duration,
 ) -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let dialer = Dialer { way, timeout: time_limit, lookups: Lookups::default() };
+    let dialer = Dialer::new(way, time_limit);
     let is_own = |member: &&PeerAddress| member.urls.iter().any(|url| own.contains(url));
     let others: Vec<&PeerAddress> = cluster.members.iter().filter(|member| !is_own(member)).collect();
     runtime.block_on(async {

@@ -25,8 +25,8 @@
 //!
 //! [`RepairSource`] and [`Donor`] restore data that a member's disk has lost.
 //!
-//! [`Server::confirm`] asks a member whether it has sent a request. The owner of the listeners decides which requests
-//! need that.
+//! [`Server::confirm`] asks a member whether it has sent a request, and [`Recogniser`] judges its certificate. The owner
+//! of the listeners decides which requests need that.
 //!
 //! Outside of this crate: the meaning of messages (`consensus`), the membership (the core reports it),
 //! listeners and their TLS (`serve`), and the other pages of the peer port.
@@ -39,6 +39,7 @@
 //!   one batch per connection at a time.
 
 mod announcement;
+mod certificates;
 mod compat;
 mod config;
 mod confirm;
@@ -62,6 +63,7 @@ mod prober;
 mod questions;
 mod queue;
 mod reader;
+mod recognise;
 mod refusal;
 mod rejection;
 mod repair;
@@ -91,6 +93,7 @@ pub use outgoing::Image;
 pub use posted::Posted;
 pub use prober::clock_drift;
 pub use questions::{HashAnswer, HashRefusal, PromoteRefusal, Questions};
+pub use recognise::Recogniser;
 pub use rejection::Rejection;
 pub use repair::{AnswerDonors, RepairSource};
 pub use secret::Secret;

@@ -10,6 +10,7 @@ use types::MemberId;
 
 use crate::{
     Stream,
+    certificates::Certificates,
     confirmations::Confirmations,
     queue::{Pushed, Queue},
     status::Status,
@@ -34,6 +35,7 @@ pub(crate) struct Peer {
     pub(crate) picker: Picker,
     pub(crate) status: Status,
     pub(crate) confirmations: Confirmations,
+    pub(crate) certificates: Mutex<Certificates>,
     msgapp: Queue,
     message: Queue,
     pub(crate) pipeline: Queue,
@@ -50,6 +52,7 @@ impl Peer {
             picker,
             status: Status::new(local, id),
             confirmations: Confirmations::new(),
+            certificates: Mutex::default(),
             msgapp: Queue::new(STREAM_MESSAGES_MAX, STREAM_BYTES_MAX),
             message: Queue::new(STREAM_MESSAGES_MAX, STREAM_BYTES_MAX),
             pipeline: Queue::new(PIPELINE_MESSAGES_MAX, PIPELINE_BYTES_MAX),

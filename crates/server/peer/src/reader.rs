@@ -170,7 +170,7 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
     let asked_at = std::time::Instant::now();
     let request = compat::introduce(&shared.config, request).body(()).map_err(io::Error::other)?;
     let response = Download::begin(&shared.dialer, url, &request).await?;
-    if response.status() == StatusCode::FORBIDDEN {
+    if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
         let why = response
             .into_body()
             .refusal()
@@ -195,7 +195,6 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
     match head.status {
         StatusCode::OK => {
             let is_mainstay = head.headers.contains_key(compat::FAILOVER);
-            peer.status.set_legacy_tokens(is_mainstay && !head.headers.contains_key(compat::ETCD_TOKENS));
             peer.status.opened(stream, is_mainstay);
             peer.status.set_founding(claim, asked_at);
             Ok((body, claim))

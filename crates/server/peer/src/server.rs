@@ -11,6 +11,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, request::Parts};
 use http_body_util::BodyExt;
 use routes::{Port, Program, Route};
 use telemetry::{log, metrics};
+use tls::der::Names;
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 use types::MemberId;
 
@@ -24,6 +25,7 @@ use crate::{
     permits::BatchPermits,
     pipeline::body_of,
     posted::{Posted, allow_only},
+    recognise::Recogniser,
     refusal::{self, Refusal, refuse},
     repair,
     shared::Shared,
@@ -71,14 +73,24 @@ impl Server {
         Route::Standing,
     ];
 
+    /// Judges the certificates of callers. `own` is the one that this member shows to the others.
+    pub fn recogniser<'a>(&'a self, own: Option<&'a Names>) -> Recogniser<'a> {
+        Recogniser { shared: &self.shared, own }
+    }
+
+    /// The other member that the headers of a request name as its sender.
+    pub fn named_member(&self, head: &Parts) -> Option<MemberId> {
+        let named = compat::parse_id(compat::text(&head.headers, compat::SERVER_FROM))?;
+        self.shared.peer(named).map(|peer| peer.id)
+    }
+
     /// The other member that a request claims to come from; `None` if it names none.
     ///
     /// # Errors
     /// The refusal, if the route needs a sender and the request has no valid one. Other members act on these refusals,
     /// such as that of a removed member, so they come before any confirmation.
     pub fn sender(&self, route: Route, head: &Parts) -> Result<Option<MemberId>, Box<Response<Body>>> {
-        let named = compat::parse_id(compat::text(&head.headers, compat::SERVER_FROM));
-        let member = named.and_then(|id| self.shared.peer(id)).map(|peer| peer.id);
+        let member = self.named_member(head);
         let sender = match route {
             Route::RaftStream => match self.dialer_of(head) {
                 Ok((peer, _)) => Ok(Some(peer.id)),

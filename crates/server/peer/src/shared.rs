@@ -6,7 +6,7 @@ use std::{
 };
 
 use consensus::Message;
-use node::{BatchPermit, PeerAddress, PeerInput, Standing};
+use node::{BatchPermit, PeerAddress, PeerInput, RunningCluster, Standing};
 use os::IgnorePoison;
 use telemetry::{log, metrics};
 use tokio::{runtime::Handle, sync::Semaphore, time::Instant};
@@ -18,7 +18,6 @@ use crate::{
     config::Config,
     dial::Dialer,
     founding::OwnFounding,
-    lookup::Lookups,
     peer::Peer,
     urls::{Picker, Url},
     wire::Decoded,
@@ -39,6 +38,8 @@ const DONATIONS_MAX: usize = 1;
 pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) dialer: Dialer,
+    /// What the other members have last listed, and when. Locked while they are asked.
+    pub(crate) member_lists: tokio::sync::Mutex<Option<(Vec<RunningCluster>, Instant)>>,
     pub(crate) founding: OwnFounding,
     pub(crate) runtime: Handle,
     pub(crate) started: Instant,
@@ -111,11 +112,8 @@ impl Received {
 impl Shared {
     pub(crate) fn new(config: Config, runtime: Handle, start: StartTasks) -> Shared {
         Shared {
-            dialer: Dialer {
-                way: config.way.clone(),
-                timeout: config.dial_timeout,
-                lookups: Lookups::default(),
-            },
+            dialer: Dialer::new(config.way.clone(), config.dial_timeout),
+            member_lists: tokio::sync::Mutex::default(),
             config,
             runtime,
             founding: OwnFounding::default(),
@@ -169,6 +167,11 @@ impl Shared {
     /// The other members of the configuration.
     pub(crate) fn peer_ids(&self) -> Vec<MemberId> {
         self.read().peers.keys().copied().map(MemberId).collect()
+    }
+
+    /// Like [`Shared::peer_ids`], with their state.
+    pub(crate) fn peers(&self) -> Vec<Arc<Peer>> {
+        self.read().peers.values().cloned().collect()
     }
 
     /// The member of the configuration that has this address.

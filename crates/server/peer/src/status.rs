@@ -33,7 +33,6 @@ pub(crate) struct Status {
     version: Mutex<Option<String>>,
     fails_over: AtomicBool,
     location: Mutex<Location>,
-    legacy_tokens: AtomicBool,
     /// One bit for each open stream from the member, and [`HAS_RUN`].
     streams: AtomicU8,
     /// What it has last said about its founding, and when it was asked.
@@ -52,7 +51,6 @@ impl Status {
             version: Mutex::default(),
             fails_over: AtomicBool::new(false),
             location: Mutex::default(),
-            legacy_tokens: AtomicBool::new(false),
             streams: AtomicU8::new(0),
             founding: Mutex::default(),
             rejection: Mutex::default(),
@@ -87,15 +85,6 @@ impl Status {
     /// See [`node::Peers::fails_over`].
     pub(crate) fn fails_over(&self) -> bool {
         self.fails_over.load(Ordering::Relaxed)
-    }
-
-    /// See [`node::Peers::needs_legacy_tokens`].
-    pub(crate) fn needs_legacy_tokens(&self) -> bool {
-        self.legacy_tokens.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_legacy_tokens(&self, is_needed: bool) {
-        self.legacy_tokens.store(is_needed, Ordering::Relaxed);
     }
 
     /// Records that the member has opened a stream, and whether it announced fast failover.

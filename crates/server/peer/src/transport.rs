@@ -149,10 +149,6 @@ impl Peers for Transport {
         self.shared.peer(id.0).is_some_and(|peer| peer.status.fails_over())
     }
 
-    fn needs_legacy_tokens(&self, id: MemberId) -> bool {
-        self.shared.peer(id.0).is_some_and(|peer| peer.status.needs_legacy_tokens())
-    }
-
     fn round_trip(&self, id: MemberId) -> Option<Duration> {
         self.shared.peer(id.0)?.status.location().round_trip
     }

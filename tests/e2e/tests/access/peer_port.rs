@@ -29,6 +29,12 @@ fn assert_operator_is_told(setup: &Setup, problem: &str) {
     assert!(doctor.stdout.lines().any(is_finding), "{doctor:?}");
 }
 
+fn assert_no_finding(setup: &Setup) {
+    let doctor = setup.run(&["doctor", "-o", "jsonl"]);
+    assert!(doctor.stdout.contains("even") && !doctor.stdout.contains("peer port"), "{doctor:?}");
+    assert!(!setup.members[0].server.log().contains(WARNING));
+}
+
 /// Removes the database of the second member, which must get it back from the first.
 fn assert_repairs(setup: &mut Setup) {
     // Without a clean stop, the member could rebuild the database from its log.
@@ -51,7 +57,7 @@ fn assert_refuses_a_false_member(setup: &Setup, routes: &[Route], certificate: O
         unnamed.headers.retain(|(name, _)| *name != "x-server-from");
         for request in [request(route), request(route).with("x-mainstay-proof", &"0".repeat(64)), unnamed] {
             let answer = setup.send(Port::Peer, certificate, &request).unwrap();
-            assert_eq!(answer.status, 403, "{request:?}");
+            assert_eq!(answer.status, if certificate.is_some() { 401 } else { 403 }, "{request:?}");
         }
         let line = setup.log_line(|line| line["path"] == route.path());
         assert_eq!(line["level"], "warn", "{line}");
@@ -68,11 +74,11 @@ fn with_one_authority_a_users_certificate_is_refused() {
     for route in [Route::Raft, Route::RaftSnapshot, Route::Promote] {
         assert_eq!(setup.send(Port::Peer, Some("ann"), &request(route)).unwrap().status, 401, "{route:?}");
     }
-    // An earlier release sends no proof. Its certificate is enough.
+    // A member's certificate needs no proof.
     assert!(shows(&setup.send(Port::Peer, Some("m1"), &request(Route::RepairDatabase)).unwrap(), VALUE));
     let line = setup.log_line(|line| line["msg"] == "another member is requesting data that it lost");
     assert!(line["certificate"] == "CN=m1" && line["remote-addr"].is_string(), "{line}");
-    assert_operator_is_told(&setup, "accepts certificates from the authority of clients");
+    assert_no_finding(&setup);
     assert_repairs(&mut setup);
 }
 
@@ -112,9 +118,7 @@ fn without_certificates_a_member_confirms_its_requests() {
 #[test]
 fn a_port_for_members_only_is_no_finding() {
     let mut setup = Setup::start(Security::CertsDir, 2);
-    let doctor = setup.run(&["doctor", "-o", "jsonl"]);
-    assert!(doctor.stdout.contains("even") && !doctor.stdout.contains("peer port"), "{doctor:?}");
-    assert!(!setup.members[0].server.log().contains(WARNING));
+    assert_no_finding(&setup);
     assert_repairs(&mut setup);
 }
 
@@ -126,9 +130,12 @@ fn without_users_only_repairs_are_guarded() {
     assert_eq!(setup.send(Port::Peer, None, &request(Route::Hash)).unwrap().status, 200);
     assert!(!setup.run(&["doctor", "-o", "jsonl"]).stdout.contains("peer port"));
     assert!(!setup.members[0].server.log().contains(WARNING));
-    // Like an earlier release during its repair, the member accepts connections and does not answer.
     setup.members[1].server.signal("STOP");
-    assert!(shows(&setup.send(Port::Peer, None, &request(Route::RepairDatabase)).unwrap(), VALUE));
+    assert_eq!(
+        setup.send(Port::Peer, None, &request(Route::RepairDatabase)).unwrap().status,
+        403,
+        "a silent member"
+    );
 }
 
 #[test]

@@ -10,10 +10,7 @@ use ui::{Names, Site};
 
 use crate::{
     findings::Findings,
-    membership::{
-        peer_port::{self, Exposure},
-        peers,
-    },
+    membership::{peer_port::Exposure, peers},
     pages::placement::Reporter,
     serving::{
         network::{Network, rpc_config},
@@ -63,9 +60,8 @@ impl Services<'_> {
             self.site.mount_for_members(server.as_ref().map_or_else(Routes::default, peers::routes));
         config.routes = self.trust.mount_for_members(config.routes);
         if let Some(server) = server {
-            let exposure = Arc::clone(&self.exposure);
             let is_trial = self.setup.embedded.is_trial;
-            config.peer_guard = Some(Arc::new(peer_port::Guard { exposure, summary, server, is_trial }));
+            config.peer_guard = Some(Arc::new(self.exposure.guard(server, summary, is_trial)));
         }
         config
     }

@@ -14,10 +14,10 @@ use super::{Exposure, Trust, is_marked};
 
 /// Enforces the kinds of [`Access`] that are about members.
 pub(crate) struct Guard {
-    pub(crate) exposure: Arc<Exposure>,
-    pub(crate) summary: Arc<node::Summary>,
-    pub(crate) server: peer::Server,
-    pub(crate) is_trial: bool,
+    pub(super) exposure: Arc<Exposure>,
+    pub(super) summary: Arc<node::Summary>,
+    pub(super) server: peer::Server,
+    pub(super) is_trial: bool,
 }
 
 /// Who a caller is, according to its certificate.
@@ -45,12 +45,27 @@ impl Guard {
             ));
         }
         let access = route.access();
-        if access != Access::MemberAlways && !self.summary.auth_enabled() {
+        let has_users = self.summary.auth_enabled();
+        let trust = self.exposure.trust.current();
+        let recogniser = self.server.recogniser(trust.own.as_ref());
+        let shared_authority =
+            peer.certificate.as_ref().filter(|_| trust.admits == PeerPort::ClientCertificates);
+        let unrecognised =
+            shared_authority.filter(|names| !recogniser.recognise(names, self.server.named_member(request)));
+        if access != Access::MemberAlways && !has_users {
             return Ok(());
         }
-        let holder = holder(self.exposure.trust(), peer.certificate.as_ref());
+        let holder = match (holder(&trust, peer.certificate.as_ref()), unrecognised) {
+            (Holder::Unknown, Some(names)) if has_users && recogniser.is_a_strangers(names).await => {
+                Holder::User
+            }
+            (holder, _) => holder,
+        };
         if holder == Holder::User {
-            return Err(refuse(route, peer, None, "the certificate is a user's: a member's names its hosts"));
+            let why = "the certificate is a user's: a member's names the host of its peer URL";
+            log_refusal(route, peer, None, why);
+            // A member that gets 403 for a posted message concludes that it was removed, and stops.
+            return Err(Answer::error(StatusCode::UNAUTHORIZED, why));
         }
         if access == Access::NotAUser {
             return Ok(());
@@ -64,7 +79,10 @@ impl Guard {
         })?;
         if holder == Holder::Unknown {
             let confirmation = self.server.confirm(sender, request).await;
-            self.weigh(access, peer, confirmation).map_err(|why| refuse(route, peer, sender, &why))?;
+            if let Err(why) = weigh(access, confirmation) {
+                log_refusal(route, peer, sender, &why);
+                return Err(Answer::error(StatusCode::FORBIDDEN, &why));
+            }
         }
         if access == Access::MemberAlways {
             log!(Info, "another member is requesting data that it lost",
@@ -73,32 +91,23 @@ impl Guard {
         }
         Ok(())
     }
+}
 
-    /// Whether the answer of the named member is enough. An error is the reason why not.
-    fn weigh(&self, access: Access, peer: &Peer, confirmation: Confirmation) -> Result<(), String> {
-        match confirmation {
-            Confirmation::Confirmed => Ok(()),
-            Confirmation::Unsupported if access == Access::Member => Ok(()),
-            // This keeps the repairs of earlier releases working where the caller could read everything as a client.
-            Confirmation::Silent if self.would_serve_as_client(peer) => Ok(()),
-            Confirmation::Denied => Err("no member has confirmed that it sent this request".into()),
-            Confirmation::Unsupported | Confirmation::Silent => Err(
-                "the member has not confirmed this request at its peer URL. If it runs an earlier release and repairs its files, upgrade it first"
-                    .into(),
-            ),
-            Confirmation::Failed(why) => {
-                Err(format!("the member cannot be asked at its peer URL whether it sent this request: {why}"))
-            }
+/// Whether the answer of the named member is enough. An error is the reason why not.
+fn weigh(access: Access, confirmation: Confirmation) -> Result<(), String> {
+    match confirmation {
+        Confirmation::Confirmed => Ok(()),
+        Confirmation::Unsupported if access == Access::Member => Ok(()),
+        Confirmation::Denied | Confirmation::Unsupported => {
+            Err("no member has confirmed that it sent this request".into())
         }
-    }
-
-    fn would_serve_as_client(&self, peer: &Peer) -> bool {
-        !self.summary.auth_enabled()
-            && (peer.certificate.is_some() || !self.exposure.clients_need_certificates())
+        Confirmation::Failed(why) => {
+            Err(format!("the member cannot be asked at its peer URL whether it sent this request: {why}"))
+        }
     }
 }
 
-fn holder(trust: Trust, certificate: Option<&tls::der::Names>) -> Holder {
+fn holder(trust: &Trust, certificate: Option<&tls::der::Names>) -> Holder {
     let Some(names) = certificate else { return Holder::Unknown };
     if trust.admits == PeerPort::Members || trust.marks_members && is_marked(names) {
         return Holder::Member;
@@ -106,14 +115,6 @@ fn holder(trust: Trust, certificate: Option<&tls::der::Names>) -> Holder {
     // Members from before the mark existed have certificates with hosts.
     let has_hosts = !names.hosts.is_empty() || !names.addresses.is_empty();
     if trust.marks_members && !has_hosts { Holder::User } else { Holder::Unknown }
-}
-
-fn refuse(route: Route, peer: &Peer, sender: Option<MemberId>, why: &str) -> Answer {
-    log_refusal(route, peer, sender, why);
-    // A member that gets 403 for a posted message concludes that it was removed, and stops.
-    let status =
-        if route.access() == Access::NotAUser { StatusCode::UNAUTHORIZED } else { StatusCode::FORBIDDEN };
-    Answer::error(status, why)
 }
 
 fn log_refusal(route: Route, peer: &Peer, sender: Option<MemberId>, why: &str) {
@@ -143,7 +144,7 @@ mod tests {
         let marked = Names { organizations: vec![MEMBERS.into()], ..with_hosts.clone() };
         let holders = |admits, marks_members| {
             [None, Some(&user), Some(&with_hosts), Some(&marked)]
-                .map(|names| holder(Trust { admits, marks_members }, names))
+                .map(|names| holder(&Trust { admits, own: None, marks_members }, names))
         };
         assert_eq!(holders(PeerPort::ClientCertificates, false), [Holder::Unknown; 4]);
         assert_eq!(

@@ -32,7 +32,6 @@ use crate::{
     dial::{Dialer, Link, refusal},
     incoming::compare,
     join,
-    lookup::Lookups,
     pipeline::body_of,
     secret::Secret,
     urls::Url,
@@ -164,8 +163,7 @@ impl RepairSource {
             .map_err(|error| format!("no member can be asked: {error}"))?;
         // The runtime must also be entered for timers that are created outside of its tasks.
         let _inside = runtime.enter();
-        let dialer =
-            Dialer { way: self.way.clone(), timeout: self.dial_timeout, lookups: Lookups::default() };
+        let dialer = Dialer::new(self.way.clone(), self.dial_timeout);
         let asker = Asker {
             runtime: &runtime,
             dialer: &dialer,
@@ -274,7 +272,9 @@ impl Asker<'_> {
             StatusCode::NOT_FOUND => {
                 Asked::Never("that member does not support repairs (etcd members do not)".into())
             }
-            StatusCode::SERVICE_UNAVAILABLE | StatusCode::FORBIDDEN => Asked::NotNow(text),
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                Asked::NotNow(text)
+            }
             _ => Asked::Never(format!("unexpected status {status}: {text}")),
         })
     }

@@ -174,7 +174,6 @@ fn a_member_whose_process_has_ended_is_reported() {
     b.knows(&[&a]);
     b.wait_streams(&a);
     until("it announces fast failover", || a.transport.fails_over(b.id));
-    assert!(!a.transport.needs_legacy_tokens(b.id));
     // Closed streams alone are no evidence that the process has exited.
     b.knows(&[]);
     until("inactive", || a.transport.active_since(b.id).is_none());

@@ -49,6 +49,6 @@ fn a_slow_member_is_waited_for_only_if_the_request_has_a_proof() {
     let peer = shared.peer(b.id.0).unwrap();
     let answer = |proof| shared.runtime.block_on(confirm::by_member(shared, &peer, proof));
     let proof = b.transport.shared().config.secret.proof(a.id);
-    assert_eq!(answer(None), Confirmation::Silent);
+    assert_eq!(answer(None), Confirmation::Failed("it does not answer in time".into()));
     until("the member confirms", || answer(Some(&proof)) == Confirmation::Confirmed);
 }
