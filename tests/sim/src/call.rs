@@ -38,6 +38,7 @@ impl Who {
                 claims: Some(Claims {
                     subject: Subject { user: name.clone(), revision: *revision },
                     expires_unix_ms: None,
+                    login: None,
                 }),
                 ..Caller::default()
             },

@@ -185,6 +185,11 @@ impl World {
             self.count("watch refused");
             return Ok(Stream::Refused);
         }
+        if response.canceled && response.cancel_reason.ends_with("permission denied") {
+            self.history.check_revoked_watch(who, *applied, watched)?;
+            self.count("watch revoked");
+            return Ok(Stream::Refused);
+        }
         let stream = watched.received(&self.history.model, &response)?;
         if stream == Stream::Open {
             self.cache_hears(watcher, &bytes)?;

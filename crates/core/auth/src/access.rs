@@ -20,6 +20,8 @@ pub struct Subject {
 pub enum Access {
     /// Any valid credentials.
     Authenticated,
+    /// Valid credentials of a user that exists. A certificate stays valid when its user is deleted.
+    User,
     /// The role root. The auth revision is ignored.
     Admin,
     /// The caller must have the role root, or be this user.
@@ -95,8 +97,9 @@ impl Auth {
             return Ok(());
         }
         match access {
-            Access::Authenticated if subject.revision == 0 => Err(Rejection::UserEmpty),
-            Access::Authenticated => Ok(()),
+            Access::Authenticated | Access::User if subject.revision == 0 => Err(Rejection::UserEmpty),
+            Access::User if !self.has_user(&subject.user) => Err(Rejection::PermissionDenied),
+            Access::Authenticated | Access::User => Ok(()),
             Access::Admin => self.check_admin(subject),
             Access::AdminOrSelf(user) if *user == subject.user => Ok(()),
             Access::AdminOrHolder(role) if self.holds(&subject.user, role) => Ok(()),

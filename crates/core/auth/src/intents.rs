@@ -168,7 +168,7 @@ impl Guarded for pb::WatchCreateRequest {
 
 impl Guarded for pb::LeaseKeepAliveRequest {
     fn accesses(&self) -> Vec<Access> {
-        let mut needs = Needs(vec![Access::Authenticated]);
+        let mut needs = Needs(vec![Access::User]);
         needs.lease(Right::Write, self.id);
         needs.0
     }
@@ -209,8 +209,8 @@ macro_rules! always {
 }
 
 always! {
-    vec![Access::Authenticated] => pb::LeaseGrantRequest, pb::LeaseRevokeRequest, pb::MemberListRequest,
-        pb::StatusRequest;
+    vec![Access::Authenticated] => pb::MemberListRequest, pb::StatusRequest;
+    vec![Access::User] => pb::LeaseGrantRequest, pb::LeaseRevokeRequest;
     vec![Access::Admin] => pb::CompactionRequest, pb::MemberAddRequest, pb::MemberRemoveRequest,
         pb::MemberUpdateRequest, pb::MemberPromoteRequest, pb::DefragmentRequest, pb::HashRequest,
         pb::HashKvRequest, pb::SnapshotRequest, pb::MoveLeaderRequest, pb::DowngradeRequest;

@@ -19,6 +19,7 @@
 
 mod access;
 mod applied;
+mod digest;
 mod error;
 mod intents;
 mod methods;
@@ -31,6 +32,7 @@ mod users;
 pub use access::Guarded;
 pub use access::{Access, Authorized, LeaseKeys, Subject, WhichLeases};
 pub use applied::{Applied, Tokens};
+pub use digest::PasswordDigest;
 pub use error::{AuthError, Rejection};
 pub use methods::{METHODS, PermissionCheck, permission_check};
 pub use ranges::RangeSet;

@@ -9,7 +9,7 @@ use types::{
 };
 
 use crate::{
-    Applied, AuthError, ROOT, RangeSet, Rejection, Rows, Tokens,
+    Applied, AuthError, PasswordDigest, ROOT, RangeSet, Rejection, Rows, Tokens,
     rows::{enabled_row, revision_row},
 };
 
@@ -32,11 +32,12 @@ pub struct Auth {
     grants: BTreeMap<String, Grants>,
 }
 
-/// The keys that a user may access.
+/// The keys that a user may access, and the password that gives this access.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Grants {
     read: RangeSet,
     write: RangeSet,
+    password: Option<PasswordDigest>,
 }
 
 /// No permissions.
@@ -147,6 +148,11 @@ impl Auth {
         Ok(Credential { hash: &user.password, revision: self.revision })
     }
 
+    /// The digest of the password of `user`; `None` if there is no such user, or it has no password.
+    pub fn password_digest(&self, user: &str) -> Option<PasswordDigest> {
+        self.grants.get(user)?.password
+    }
+
     /// Whether auth is enabled.
     pub fn is_enabled(&self) -> bool {
         self.enabled
@@ -188,11 +194,12 @@ impl Auth {
         revision_row(self.revision)
     }
 
-    /// Updates the permissions of a user after a change of its roles.
+    /// Updates the permissions of a user after a change of its roles or its password.
     pub(crate) fn refresh_user(&mut self, name: &str) {
         let grants = self.users.get(name).map(|user| Grants {
             read: self.union_of(&user.roles, Right::Read),
             write: self.union_of(&user.roles, Right::Write),
+            password: (!has_no_password(user)).then(|| PasswordDigest::of(&user.password)),
         });
         match grants {
             Some(grants) => self.grants.insert(name.to_owned(), grants),

@@ -63,7 +63,7 @@ mod tests {
             token: token.into(),
             bcrypt_cost: 4,
             token_ttl,
-            end_revoked_watches: false,
+            end_revoked_watches: true,
         };
         tokens(&auth).map(|(_, kind)| kind).map_err(|error| error.to_string())
     }

@@ -113,7 +113,7 @@ pub(crate) fn rpc_config(
         tokens: Arc::clone(&network.tokens),
         handling_histogram: network.extensive_metrics,
         pages: rpc::Pages {
-            metrics: Arc::new(move |_| scraper.page()),
+            metrics: Arc::new(move |extent| scraper.page(extent)),
             versions: Arc::new(move || rpc::Versions {
                 server: versions.release.text().into(),
                 cluster: versions.cluster_version(),

@@ -4,7 +4,7 @@ mod quotas;
 
 use std::sync::{Arc, OnceLock};
 
-use rpc::{Metrics, MetricsPage};
+use rpc::{Extent, Metrics, MetricsPage};
 use telemetry::metrics;
 
 use crate::findings::Findings;
@@ -34,15 +34,16 @@ impl Scraper {
     }
 
     /// The current page.
-    pub(crate) fn page(&self) -> MetricsPage {
+    pub(crate) fn page(&self, extent: Extent) -> MetricsPage {
         if let Some(server) = self.server.get() {
             server.publish(&metrics(), self.extensive);
         }
         // The page counts the current scrape as in flight. The scrape is added to the total only afterwards.
         let in_flight = &metrics().promhttp_metric_handler_requests_in_flight;
         in_flight.add(1);
-        let body =
-            telemetry::page() + &self.findings.series() + &quotas::series(&self.findings.summary.quotas());
+        let body = telemetry::page()
+            + &self.findings.series()
+            + &quotas::series(&self.findings.summary.quotas(), extent);
         in_flight.add(-1);
         metrics().promhttp_metric_handler_requests_total.with(&["200"]).inc();
         MetricsPage { content_type: CONTENT_TYPE, body }

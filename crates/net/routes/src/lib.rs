@@ -77,11 +77,11 @@ pub enum Access {
     ReaderOfAll,
     /// Users with the role root.
     Root,
-    /// Any caller that is not known to be a user. Raft needs these routes from members that the receiver does not
+    /// Any caller whose certificate may be a member's. Raft needs these routes from members that the receiver does not
     /// know yet, so it cannot have them confirmed.
     NotAUser,
     /// A caller whose certificate only members can have, or a member that confirms the request at its peer URL. etcd
-    /// and release 0.1 cannot confirm, so requests in their name are accepted.
+    /// cannot confirm, so requests in its name are accepted.
     Member,
     /// Like [`Access::Member`], also while authentication is disabled, and never in the name of a member that cannot
     /// confirm.
@@ -231,6 +231,10 @@ mod tests {
         for row in Route::ALL.iter().map(|route| route.row()) {
             let port = match row.access {
                 Access::Anyone => continue,
+                Access::AnyoneInPart if row.ports == [Port::Client, Port::Metrics] => {
+                    assert_eq!(row.program, Program::Member);
+                    continue;
+                }
                 Access::TokenHolder => {
                     assert_eq!(row.program, Program::Ui);
                     continue;

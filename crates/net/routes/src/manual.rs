@@ -41,11 +41,11 @@ const MEANINGS: [(Access, &str); 9] = [
     (Access::Root, "users with the role `root`"),
     (
         Access::NotAUser,
-        "everyone whom [the peer port](secure.md#the-peer-port) admits, except with a certificate from `mainstay cert user`",
+        "everyone whom [the peer port](secure.md#the-peer-port) takes for a member by its certificate; without certificates, everyone",
     ),
     (
         Access::Member,
-        "callers with a certificate that only members can have, and members that confirm the request. etcd and release 0.1 cannot confirm, so requests in their name are accepted",
+        "callers with a certificate that only members can have, and members that confirm the request. etcd cannot confirm, so requests in its name are accepted",
     ),
     (
         Access::MemberAlways,

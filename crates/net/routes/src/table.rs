@@ -36,8 +36,8 @@ table! {
         "the API as JSON. Only a token identifies the user";
     GatewayBeta: Member [Client] "POST" "/v3beta/" => AsTheCall,
         "the same";
-    Metrics: Member [Client, Metrics] "GET" "/metrics" => Anyone,
-        "counts, sizes and durations; ids of members and of the encryption key; the prefixes and users that have limits; ids of findings, and when certificates expire";
+    Metrics: Member [Client, Metrics] "GET" "/metrics" => AnyoneInPart,
+        "counts, sizes and durations; ids of members, of the encryption key and of findings; when certificates expire. Reserved: the names of the prefixes and users that have limits";
     Health: Member [Client, Metrics] "GET" "/health" => Anyone,
         "whether the member is healthy, and why not";
     Live: Member [Client, Metrics] "GET" "/livez" => Anyone,

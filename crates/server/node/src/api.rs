@@ -70,6 +70,17 @@ pub struct Claims {
     pub subject: Subject,
     /// The token expires at this time, in milliseconds since 1970; `None`: never.
     pub expires_unix_ms: Option<u64>,
+    /// `None` in the tokens of etcd, and in those that operators sign themselves.
+    pub login: Option<LoginClaim>,
+}
+
+/// The login for which a signed token was issued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoginClaim {
+    /// The user's password at that time.
+    pub password: auth::PasswordDigest,
+    /// The log index of the login.
+    pub index: u64,
 }
 
 impl Claims {

@@ -261,7 +261,7 @@ impl Config {
             fast_lease_keep_alive: true,
             learners_max: defaults::LEARNERS_MAX,
             tokens: TokenKind::Simple { ttl: TOKEN_TTL_DEFAULT },
-            end_revoked_watches: false,
+            end_revoked_watches: true,
             warning_apply: Duration::from_millis(100),
             backend_cache_bytes: 48 << 20,
             reserve_bytes: 64 << 20,

@@ -103,11 +103,11 @@ pub use api::SnapshotImage;
 pub use api::events::Events;
 pub use api::peers::{Alone, BatchPermit, PeerAddress, PeerInput, Peers};
 pub use api::{
-    Answered, AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, NodeHandle,
-    Outage, Outages, Port, RangeReply, RangeStream, Signal, SlowWatcher, StreamedReply, Subject, Summary,
-    WatchFrame, WatchInput, WatchOutput,
+    Answered, AuthCall, AuthReply, Authenticated, Caller, Claims, Credentials, Error, Login, LoginClaim,
+    NodeHandle, Outage, Outages, Port, RangeReply, RangeStream, Signal, SlowWatcher, StreamedReply, Subject,
+    Summary, WatchFrame, WatchInput, WatchOutput,
 };
-pub use auth::{ROOT, Rejection as AuthRejection};
+pub use auth::{PasswordDigest, ROOT, Rejection as AuthRejection};
 pub use boot::{
     Conversion, Repairs, RunningMember, check_founding, disable_encryption, enable_encryption, is_new,
     open_disk, plaintext_files, start, start_among,

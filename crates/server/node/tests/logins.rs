@@ -1,4 +1,4 @@
-//! Simple tokens: their two forms, the calls that wait for them, and the watches that end with a password.
+//! Tokens: the calls that wait for them, and what ends with a password.
 
 use std::{
     path::Path,
@@ -7,11 +7,15 @@ use std::{
     time::Duration,
 };
 
-use node::{AuthCall, Caller, Config, Error, Login, Port, RunningMember, TokenKind, WatchInput, WatchOutput};
+use node::{
+    AuthCall, AuthRejection, Caller, Claims, Config, Error, Login, LoginClaim, PasswordDigest, Port,
+    Rejection, RunningMember, Subject, TokenKind, WatchInput, WatchOutput,
+};
 use proto::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
-    AuthUserDeleteRequest, AuthUserGrantRoleRequest, PutRequest, RangeRequest, SnapshotRequest,
-    WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
+    AuthUserDeleteRequest, AuthUserGrantRoleRequest, AuthUserListRequest, LeaseGrantRequest, PutRequest,
+    RangeRequest, SnapshotRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+    watch_request::RequestUnion,
 };
 use vfs::SimDisk;
 
@@ -35,6 +39,15 @@ fn add_admin(port: &Port, name: &str, hash: &str) {
         port,
         AuthCall::UserGrantRole(AuthUserGrantRoleRequest { user: name.into(), role: "root".into() }),
     );
+}
+
+fn new_password(hash: &str) -> AuthCall {
+    let hashed_password = hash.into();
+    AuthCall::UserChangePassword(AuthUserChangePasswordRequest {
+        name: "ann".into(),
+        hashed_password,
+        ..Default::default()
+    })
 }
 
 fn enable_auth(port: &Port) {
@@ -96,12 +109,12 @@ fn next(port: &Port, output: &mut WatchOutput) -> WatchResponse {
 }
 
 #[test]
-fn a_token_names_the_entry_before_its_login_and_is_accepted_in_both_forms() {
+fn a_token_names_the_entry_before_its_login() {
     let (member, port) = start(single());
     let before = applied(&port);
     assert_eq!(log_in(&port, "ann", "abc"), format!("abc.{before}"));
     (0..2).for_each(|_| put(&port));
-    for (index, is_valid) in [(before - 1, false), (before, true), (before + 1, true), (before + 2, false)] {
+    for (index, is_valid) in [(before - 1, false), (before, true), (before + 1, false)] {
         let token = format!("abc.{index}");
         let expected = if is_valid { Ok(()) } else { Err(Error::InvalidToken) };
         assert_eq!(run(&port, read(&port, with_token(&token))), expected, "{token}");
@@ -114,12 +127,9 @@ fn a_token_names_the_entry_before_its_login_and_is_accepted_in_both_forms() {
 #[test]
 fn a_call_waits_for_the_login_of_its_token() {
     let (member, port) = start(single());
-    for ahead in [0, 1] {
-        let prefix = format!("abc{ahead}");
-        let early = read(&port, with_token(format!("{prefix}.{}", applied(&port) + ahead)));
-        log_in(&port, "ann", &prefix);
-        assert_eq!(run(&port, early), Ok(()), "{ahead}");
-    }
+    let early = read(&port, with_token(format!("abc.{}", applied(&port))));
+    log_in(&port, "ann", "abc");
+    assert_eq!(run(&port, early), Ok(()));
     member.stop().unwrap();
 }
 
@@ -129,9 +139,8 @@ fn the_expired_token_of_the_last_entry_does_not_wait_for_another() {
     let tick = Duration::from_secs(1);
     let (member, port) =
         start(Config { tokens: TokenKind::Simple { ttl: Duration::ZERO }, tick, ..single() });
-    log_in(&port, "ann", "abc");
-    let legacy = with_token(format!("abc.{}", applied(&port)));
-    assert_eq!(run(&port, read(&port, legacy)), Err(Error::InvalidToken));
+    let expired = with_token(log_in(&port, "ann", "abc"));
+    assert_eq!(run(&port, read(&port, expired)), Err(Error::InvalidToken));
     member.stop().unwrap();
 }
 
@@ -177,21 +186,22 @@ fn a_watcher_without_memory_is_refused_in_its_turn() {
 }
 
 #[test]
-fn a_new_password_ends_the_watches_of_its_tokens_if_that_is_enabled() {
+fn a_new_password_ends_the_watches_of_its_tokens_unless_that_is_disabled() {
     for end_revoked_watches in [false, true] {
         let (member, port) = start(Config { end_revoked_watches, ..single() });
         let mut by_password = watch(&port, with_token(log_in(&port, "ann", "abc")));
         let mut by_certificate =
             watch(&port, Caller { common_name: Some("ann".into()), ..Caller::default() });
         let mut other = watch(&port, with_token(log_in(&port, "root", "def")));
-        let hashed_password = SECOND_HASH.into();
-        let request =
-            AuthUserChangePasswordRequest { name: "ann".into(), hashed_password, ..Default::default() };
-        change(&port, AuthCall::UserChangePassword(request));
         put(&port);
-        assert_eq!(next(&port, &mut by_password).canceled, end_revoked_watches);
-        assert_eq!(next(&port, &mut by_certificate).events.len(), 1);
-        assert_eq!(next(&port, &mut other).events.len(), 1);
+        change(&port, new_password(SECOND_HASH));
+        put(&port);
+        assert_eq!(next(&port, &mut by_password).events.len(), 1);
+        let end = run(&port, by_password.next()).unwrap().err();
+        assert_eq!(end, end_revoked_watches.then_some(Error::WatchNeedsLogin));
+        for output in [&mut by_certificate, &mut other] {
+            assert_eq!([(); 2].map(|()| next(&port, output).events.len()), [1, 1]);
+        }
         member.stop().unwrap();
     }
 }
@@ -203,7 +213,6 @@ fn a_snapshot_ends_the_watches_of_a_user_that_was_added_again() {
     let mut members = start_cluster_with(&network, &NAMES, |name| Config {
         snapshot_count: 30,
         snapshot_catchup_entries: 10,
-        end_revoked_watches: true,
         ..member_config(name, &NAMES)
     });
     let first = leader(&members);
@@ -221,8 +230,67 @@ fn a_snapshot_ends_the_watches_of_a_user_that_was_added_again() {
     run(&ahead, ahead.snapshot(Caller::internal(), SnapshotRequest {})).unwrap();
     network.mend(follower.id);
     wait_for("the snapshot", || (network.snapshots() > 0).then_some(()));
-    let ended = next(&behind, &mut ann);
-    assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
+    assert_eq!(run(&behind, ann.next()).unwrap().err(), Some(Error::WatchNeedsLogin));
     assert!(!next(&behind, &mut root).events.is_empty());
+    members.iter_mut().for_each(|member| member.stop(&network));
+}
+
+/// A caller with a signed token of ann's current password.
+fn signed(port: &Port) -> Caller {
+    let hash = run(port, port.credentials(Caller::internal(), "ann".into())).unwrap().hash;
+    let login = Login { user: "ann".into(), token_prefix: String::new() };
+    let applied = run(port, port.authenticate(Caller::internal(), login)).unwrap();
+    let claims = Claims {
+        subject: Subject { user: "ann".into(), revision: applied.auth_revision },
+        expires_unix_ms: None,
+        login: Some(LoginClaim { password: PasswordDigest::of(&hash), index: applied.index }),
+    };
+    Caller { claims: Some(claims), ..with_token("signed") }
+}
+
+#[test]
+fn a_signed_token_ends_with_its_password_and_one_of_etcd_with_any_change() {
+    let (member, port) = start(Config { tokens: TokenKind::Signed, ..single() });
+    let ours = signed(&port);
+    let mut of_etcd = ours.clone();
+    of_etcd.claims.as_mut().unwrap().login = None;
+    let list = |caller: &Caller| {
+        run(&port, port.auth(caller.clone(), AuthCall::UserList(AuthUserListRequest {}))).err()
+    };
+    assert_eq!([&ours, &of_etcd].map(list), [None, None]);
+    add_admin(&port, "bob", FIRST_HASH);
+    assert_eq!([&ours, &of_etcd].map(list), [None, Some(Rejection::Auth(AuthRejection::OldRevision).into())]);
+    change(&port, new_password(SECOND_HASH));
+    let before = applied(&port);
+    assert_eq!(list(&ours), Some(Error::InvalidToken));
+    assert_eq!(applied(&port), before, "nothing is proposed");
+    member.stop().unwrap();
+}
+
+#[test]
+fn a_member_that_is_behind_refuses_the_old_password_and_accepts_the_new_one() {
+    const NAMES: [&str; 3] = ["a", "b", "c"];
+    let network = Network::default();
+    let mut members = start_cluster_with(&network, &NAMES, |name| Config {
+        tokens: TokenKind::Signed,
+        ..member_config(name, &NAMES)
+    });
+    let first = leader(&members);
+    let ahead = members[first].port.clone();
+    let follower = &members[(first + 1) % 3];
+    let behind = follower.port.clone();
+    enable_auth(&ahead);
+    let old = signed(&behind);
+    network.cut(follower.id);
+    change(&ahead, new_password(SECOND_HASH));
+    let grant = |caller| behind.lease_grant(caller, LeaseGrantRequest { id: 0, ttl: 60 });
+    let (with_old, with_new) = (grant(old.clone()), grant(signed(&ahead)));
+    let set_again = behind.auth(old.clone(), new_password(FIRST_HASH));
+    // It has received the calls above, and needs no quorum for this one.
+    run(&behind, behind.snapshot(old, SnapshotRequest {})).unwrap();
+    network.mend(follower.id);
+    assert_eq!(run(&behind, set_again).err(), Some(Error::InvalidToken));
+    assert_eq!(run(&behind, with_old).err(), Some(Error::InvalidToken));
+    run(&behind, with_new).unwrap();
     members.iter_mut().for_each(|member| member.stop(&network));
 }

@@ -169,16 +169,20 @@ fn enabling_authentication_ends_watches_without_permission() {
     let port = member.handle().port();
     change(&port, AuthCall::Disable(AuthDisableRequest {}));
     let (_input, mut unknown_user) = watch(&port, Caller::default());
+    let (_input, mut unknown_certificate) = watch(&port, named("nobody"));
     let (input, mut eve) = watch(&port, named("eve"));
     change(&port, AuthCall::Enable(AuthEnableRequest {}));
     let revision = put(&port, "a");
     assert_eq!(received(&port, &input, &mut eve), [(1, Ok(revision))]);
-    assert!(next(&port, &mut unknown_user).canceled && next(&port, &mut unknown_user).canceled);
+    // Their clients may have a password, with which they can resume.
+    for output in [&mut unknown_user, &mut unknown_certificate] {
+        assert_eq!(run(&port, output.next()).unwrap().err(), Some(Error::WatchNeedsLogin));
+    }
     member.stop().unwrap();
 }
 
 #[test]
-fn without_the_option_a_watch_continues() {
+fn with_the_option_off_a_watch_continues() {
     let member = world(false);
     let port = member.handle().port();
     let (input, mut output) = watch(&port, named("eve"));

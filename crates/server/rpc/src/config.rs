@@ -107,8 +107,8 @@ pub type DebugVars = Arc<dyn Fn(&[String]) -> Vec<(String, String)> + Send + Syn
 /// The contents of the HTTP pages. The functions may block for some milliseconds.
 #[derive(Clone)]
 pub struct Pages {
-    /// The body of `/metrics`. The argument is the `Accept` header of the request.
-    pub metrics: Arc<dyn Fn(&str) -> MetricsPage + Send + Sync>,
+    /// The body of `/metrics`.
+    pub metrics: Arc<dyn Fn(Extent) -> MetricsPage + Send + Sync>,
     /// Body of `/version`.
     pub versions: Arc<dyn Fn() -> Versions + Send + Sync>,
     /// Body of `/debug/vars` for a command line: the expvar names with their JSON values, sorted by name.
@@ -127,6 +127,15 @@ pub struct Pages {
     pub gateway: bool,
     /// `--gateway-cert-auth`.
     pub gateway_cert_auth: bool,
+}
+
+/// How much of a page the caller may see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// All of it.
+    Whole,
+    /// Without what is reserved for users who may read every key.
+    Public,
 }
 
 /// The metrics as text.

@@ -33,6 +33,9 @@ macro_rules! reasons {
             /// The write has taken effect, or may have, in a case that etcd does not have: code Unavailable.
             #[error("mainstay: {0}")]
             InDoubt(String),
+            /// Ends a watch stream with the code Unavailable, after which clients open another.
+            #[error("mainstay: authentication was enabled, or the password was changed; log in and watch again")]
+            WatchNeedsLogin,
             /// An error that clients cannot identify: code Unknown with this text.
             #[error("{0}")]
             Other(String),
@@ -46,7 +49,7 @@ macro_rules! reasons {
                     Reason::Unsupported(_) => Status::new(Code::Unimplemented, self.to_string()),
                     Reason::OverLimit(_) => Status::new(Code::ResourceExhausted, self.to_string()),
                     Reason::QuotaExceeded(_) => Status::new(Code::FailedPrecondition, self.to_string()),
-                    Reason::InDoubt(_) => Status::new(Code::Unavailable, self.to_string()),
+                    Reason::InDoubt(_) | Reason::WatchNeedsLogin => Status::new(Code::Unavailable, self.to_string()),
                     Reason::Other(text) => Status::new(Code::Unknown, text.clone()),
                 }
             }

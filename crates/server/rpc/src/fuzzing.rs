@@ -48,7 +48,8 @@ pub fn token(signer: &Signer, token: &[u8]) -> bool {
 
 /// A valid token.
 pub fn good_token(signer: &Signer, user: &str) -> String {
-    signer.sign(user, 1, std::time::SystemTime::now()).expect("the key signs")
+    let login = node::LoginClaim { password: node::PasswordDigest::of(b"hash"), index: 1 };
+    signer.sign(user, 1, login, std::time::SystemTime::now()).expect("the key signs")
 }
 
 /// The JSON body of another member's request.

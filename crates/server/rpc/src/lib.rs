@@ -38,7 +38,8 @@
 //!   that applies it stores the simple token (`core/tokens.rs`).
 //! - **a request with a token**: signed tokens are verified in `rpc` (`tokens/`), simple ones are looked up by the
 //!   core, which determines the `auth::Subject` (`core/identity.rs`). The proposal carries that subject.
-//!   Permissions are checked when the entry is applied, and for most calls also before it is proposed.
+//!   Permissions are checked when the entry is applied, and for most calls also before it is proposed. Administrative
+//!   calls, and those that grant or revoke leases, first wait for the read barrier, so that they miss no revocation.
 //! - **a member's certificate** (`--certs-dir`): `config::certs_dir` expands it into the equivalent TLS flags.
 //!   `serve`'s acceptor recognises member certificates by their organization, and `core/identity.rs` treats such a
 //!   caller as root.
@@ -84,7 +85,7 @@ mod watch_memory;
 mod tests;
 
 pub use audit::{AuditLog, AuditOutput};
-pub use config::{Config, DebugVars, Limits, MESSAGE_OVERHEAD, MetricsPage, Notice, Pages, Versions};
+pub use config::{Config, DebugVars, Extent, Limits, MESSAGE_OVERHEAD, MetricsPage, Notice, Pages, Versions};
 pub use forward::{AskLeader, Asked};
 pub use insight::{Insight, InsightPage, SAMPLED_EVERY, Sampled, Shown};
 pub use member::MemberClient;

@@ -8,7 +8,7 @@ use golang::json::quote;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode,
     header::{
-        ACCEPT, ACCEPT_ENCODING, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+        ACCEPT_ENCODING, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
         ACCESS_CONTROL_ALLOW_ORIGIN, ALLOW, CONTENT_ENCODING, HOST, ORIGIN,
     },
     request::Parts,
@@ -16,9 +16,8 @@ use http::{
 use routes::{Port, Program, Route};
 use serve::{Answer, Peer, RequestBody, Upgrade, whole};
 
-use self::guard::Extent;
 use crate::{
-    config::Notice,
+    config::{Extent, Notice},
     documents::Inbound,
     gateway::{
         self, InTime,
@@ -158,7 +157,7 @@ async fn built_in(thread: &Thread, route: Route, request: &Parts, extent: Extent
         Extent::Public => &pages.public_command_line,
     };
     match route {
-        Route::Metrics => metrics(thread, request).await,
+        Route::Metrics => metrics(thread, request, extent).await,
         Route::Health | Route::Live | Route::LiveCheck | Route::Ready | Route::ReadyCheck => {
             health::page(thread, request, path).await.unwrap_or_else(not_found)
         }
@@ -170,12 +169,11 @@ async fn built_in(thread: &Thread, route: Route, request: &Parts, extent: Extent
     }
 }
 
-async fn metrics(thread: &Thread, request: &Parts) -> Page {
+async fn metrics(thread: &Thread, request: &Parts, extent: Extent) -> Page {
     let render = thread.common.pages.metrics.clone();
-    let accept = header(&request.headers, ACCEPT).into_owned();
     let gzip = header(&request.headers, ACCEPT_ENCODING).contains("gzip");
     let task = tokio::task::spawn_blocking(move || {
-        let rendered = render(&accept);
+        let rendered = render(extent);
         let body = if gzip { compress(rendered.body.as_bytes()) } else { rendered.body.into() };
         (rendered.content_type, body)
     });

@@ -33,6 +33,7 @@ impl From<Error> for Reason {
             Error::LearnerNotReady => Reason::LearnerNotReady,
             Error::Stopped => Reason::Stopped,
             Error::InvalidToken => Reason::InvalidAuthToken,
+            Error::WatchNeedsLogin => Reason::WatchNeedsLogin,
             Error::NotLeader => Reason::NotLeader,
             Error::BadLeaderTransferee => Reason::BadLeaderTransferee,
             Error::NotPrimary => Reason::NotPrimary,

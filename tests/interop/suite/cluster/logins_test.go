@@ -63,21 +63,6 @@ func TestLogins(t *testing.T) {
 	}
 }
 
-// TestLoginsBesideEtcdAndARelease has members that need different forms of tokens. The target accepts
-// both, and hands out etcd's.
-func TestLoginsBesideEtcdAndARelease(t *testing.T) {
-	t.Parallel()
-	if released().Path == "" {
-		t.Skip("skipped: MAINSTAY_RELEASED is not set")
-	}
-	g := start(t, []string{fastLogins}, harness.MustEtcd(t, "3.7"), released(), harness.MustTarget(t))
-	g.enableAuth()
-	etcd, earlier, target := g.Members[0], g.Members[1], g.Members[2]
-	g.tokenWorks(etcd, target)
-	g.tokenWorks(earlier, target)
-	g.tokenWorks(target, etcd)
-}
-
 func released() harness.Binary {
 	return harness.Binary{Label: "released", Path: os.Getenv("MAINSTAY_RELEASED"), Prefix: []string{"server"}}
 }

@@ -27,6 +27,15 @@ var known = []allowance{
 	{rule: "6.5 overlap", matches: renewedLeasesMoved},
 }
 
+// These differences are avoided, because the two servers would have different data or events
+// afterwards. The package access tests them.
+const (
+	// endedWatches is switched off by its flag. The streams of a side have no user.
+	endedWatches = "flags.tsv auth-end-revoked-watches"
+	// endedTokens is the reason for [side.forgetSignedToken].
+	endedTokens = "7.5 revocation"
+)
+
 // unorderedStream matches a RangeStream with a sort target but without an order. The server under test
 // sorts the whole range by the sort target, and returns each key once.
 func unorderedStream(_ []step, st step, reference, target outcome) bool {

@@ -161,6 +161,12 @@ func reportShortest(t *testing.T, target harness.Binary, steps []step, allowed a
 
 func startSide(t *testing.T, name string, bin harness.Binary, args ...string) *side {
 	t.Helper()
+	if rules, err := harness.Deviations(); err != nil || !rules[endedWatches] || !rules[endedTokens] {
+		t.Fatalf("deviations.tsv lacks the rule %q or %q: %v", endedWatches, endedTokens, err)
+	}
+	if bin.IsMainstay() {
+		bin.Flags = append(slices.Clone(bin.Flags), "--auth-end-revoked-watches=false")
+	}
 	server := harness.Start(t, bin, harness.Options{Args: slices.Concat(serverArgs, args)})
 	s, err := newSide(t.Context(), name, server)
 	if err != nil {

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"mainstay.dev/tests/interop/suite/harness"
 )
@@ -103,6 +105,23 @@ func (s *side) restart(ctx context.Context, kill bool) error {
 	}
 	s.server = again
 	return s.connect(ctx)
+}
+
+// forgetSignedToken replaces a signed token by an invalid one, if the successful request has deleted
+// its user or changed the password. etcd would still execute some of its calls.
+func (s *side) forgetSignedToken(req proto.Message) {
+	var user string
+	switch req := req.(type) {
+	case *pb.AuthUserDeleteRequest:
+		user = req.Name
+	case *pb.AuthUserChangePasswordRequest:
+		user = req.Name
+	default:
+		return
+	}
+	if strings.Count(s.tokens[user], ".") == 2 {
+		s.tokens[user] = strangers["nonsense"]
+	}
 }
 
 // renew renews a lease and waits for the reply.

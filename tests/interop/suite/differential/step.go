@@ -45,6 +45,9 @@ func (u unary) run(ctx context.Context, s *side) outcome {
 	if u.method == "/etcdserverpb.Auth/Authenticate" && o.ok() {
 		s.tokens[u.req.(*pb.AuthenticateRequest).Name] = reply.(*pb.AuthenticateResponse).Token
 	}
+	if o.ok() {
+		s.forgetSignedToken(u.req)
+	}
 	if u.scrub != nil && o.ok() {
 		u.scrub(reply)
 	}

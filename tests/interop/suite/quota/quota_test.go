@@ -121,7 +121,11 @@ func TestTenants(t *testing.T) {
 	}
 
 	eventually(t, "the series", func() error {
-		_, page := harness.Fetch(t, "http://"+s.Addr+"/metrics")
+		_, public := harness.Fetch(t, "http://"+s.Addr+"/metrics")
+		if strings.Contains(public, `{name="/"`) || strings.Contains(public, `{name="a"`) || !strings.Contains(public, `mainstay_quota_used{name="#1",`) {
+			return errors.New("without a login, the limits must have numbers instead of names")
+		}
+		page := metricsForRoot(t, s)
 		for _, line := range []string{
 			`mainstay_quota_limit{name="/",resource="bytes",scope="each"} 1000000`,
 			`mainstay_quota_used{name="/",resource="bytes",scope="each"} 950`,

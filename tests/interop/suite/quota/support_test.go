@@ -6,6 +6,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -82,6 +84,22 @@ func (c tool) addTenants(names ...string) {
 			"role grant-permission "+name+" readwrite --prefix=true /"+name+"/")
 	}
 	c.etcdctl("auth enable")
+}
+
+// metricsForRoot returns the metrics page with all names.
+func metricsForRoot(t *testing.T, s *harness.Server) string {
+	t.Helper()
+	login, err := s.Client(t).Auth.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "root", Password: "secret"})
+	must(t, err)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.Addr+"/metrics", nil)
+	must(t, err)
+	request.Header.Set("Authorization", login.Token)
+	response, err := http.DefaultClient.Do(request)
+	must(t, err)
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	must(t, err)
+	return string(page)
 }
 
 // share is a row of `du`.

@@ -91,10 +91,8 @@ impl History {
         if *who == Who::Internal || answer.has_written() {
             return Ok(());
         }
-        // A compaction or an alarm is only checked by the member that receives the call, with the state that
-        // it has applied, as in etcd (contract/semantics.md 7.9). The same is true for the credentials of a
-        // caller that grants or revokes a lease: the entry is only checked for the keys of the lease, and this lease
-        // had none.
+        // These are only checked by the member that receives the call, which waits for the read barrier only if it
+        // knows that authentication is enabled (contract/semantics.md 7.9).
         let by_member = matches!(ask, Ask::Compact(_) | Ask::Alarm(_) | Ask::Grant(_) | Ask::Revoke(_));
         let alone = ask.is_serializable() || by_member;
         let from = if alone { called.applied } else { called.index };
@@ -128,6 +126,19 @@ impl History {
             return Ok(());
         }
         violation(format!("a watch of {who:?} on {needs:?} is judged wrongly: {refused:?}"))
+    }
+
+    /// A watcher may only be cancelled if its user has lacked the permission at some position of the log.
+    pub(crate) fn check_revoked_watch(&self, who: &Who, applied: u64, watched: &Watched) -> Checked {
+        let needs = [Need::Read(watched.key.clone(), watched.range_end.clone())];
+        // A watcher outlasts the revision of its credentials.
+        if let Who::User { name, .. } = who
+            && let who = (Who::User { name: name.clone(), revision: u64::MAX })
+            && self.model.users.since(applied).any(|users| !users.grant(&who, &needs, |_| None))
+        {
+            return Ok(());
+        }
+        violation(format!("a watch of {who:?} on {needs:?} was cancelled, and was always allowed"))
     }
 
     /// A refusal must be correct at some position of the log at which the member may have been.

@@ -20,6 +20,8 @@ const ROOT: &str = "root";
 pub(crate) enum Need {
     Admin,
     Anybody,
+    /// The caller's user exists.
+    User,
     Read(Bytes, Bytes),
     Write(Bytes, Bytes),
     /// Access to all keys of a lease.
@@ -67,6 +69,7 @@ impl Users {
         !self.enabled
             || needs.iter().all(|need| match need {
                 Need::Anybody => *revision > 0,
+                Need::User => self.users.contains_key(name),
                 Need::Admin => root,
                 Need::Read(key, end) => on_keys(false, key, end),
                 Need::Write(key, end) => on_keys(true, key, end),
@@ -242,9 +245,10 @@ pub(crate) fn needs_of(ask: &Ask) -> Vec<Need> {
         Ask::Txn(txn) => needs_of_txn(txn, &mut needs),
         Ask::Range(range) => needs.push(Need::Read(range.key.clone(), range.range_end.clone())),
         Ask::Alarm(request) if request.action == AlarmAction::Get as i32 => needs.push(Need::Anybody),
-        Ask::Grant(_) | Ask::Members(_) => needs.push(Need::Anybody),
-        Ask::Revoke(revoke) => needs.extend([Need::Anybody, Need::Lease(revoke.id)]),
-        Ask::KeepAlive(renew) => needs.extend([Need::Anybody, Need::Lease(renew.id)]),
+        Ask::Members(_) => needs.push(Need::Anybody),
+        Ask::Grant(_) => needs.push(Need::User),
+        Ask::Revoke(revoke) => needs.extend([Need::User, Need::Lease(revoke.id)]),
+        Ask::KeepAlive(renew) => needs.extend([Need::User, Need::Lease(renew.id)]),
         Ask::Compact(_)
         | Ask::HashKv(_)
         | Ask::Alarm(_)

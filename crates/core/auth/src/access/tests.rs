@@ -121,6 +121,13 @@ fn credentials_are_any_revision_but_0() {
 }
 
 #[test]
+fn a_user_must_exist() {
+    let auth = auth();
+    let check = |user| auth.check(&subject(user, 1), &Access::User, &no_leases);
+    assert_eq!((check("alice"), check("nobody")), (Ok(()), Err(Rejection::PermissionDenied)));
+}
+
+#[test]
 fn lease_access_needs_every_attached_key_but_not_from_root() {
     let auth = auth();
     let now = auth.revision();

@@ -103,7 +103,7 @@ fn lease_calls() {
     assert_eq!(ttl(false), [Access::Authenticated]);
     assert_eq!(ttl(true), [Access::Authenticated, lease(Right::Read, 3)]);
     let keep_alive = pb::LeaseKeepAliveRequest { id: 3 }.accesses();
-    assert_eq!(keep_alive, [Access::Authenticated, lease(Right::Write, 3)]);
+    assert_eq!(keep_alive, [Access::User, lease(Right::Write, 3)]);
     let all = Access::LeaseKeys(Right::Read, WhichLeases::All);
     assert_eq!(pb::LeaseLeasesRequest {}.accesses(), [Access::Authenticated, all]);
 }
@@ -212,7 +212,12 @@ fn guarded_methods_need_the_permissions_of_the_contract() {
         }
         let name = format!("{}/{}", columns[0].rsplit('.').next().unwrap(), columns[1]);
         let (first, executed) = needs.get(name.as_str()).unwrap_or_else(|| panic!("{name} is not judged"));
-        assert_eq!([&first[..], executed].concat(), class(columns[8]), "{name}");
+        let mut expected = class(columns[8]);
+        // The rule "7.10 users" of deviations.tsv.
+        if ["LeaseGrant", "LeaseRevoke", "LeaseKeepAlive"].contains(&columns[1]) {
+            expected[0] = Access::User;
+        }
+        assert_eq!([&first[..], executed].concat(), expected, "{name}");
         assert_eq!(first.is_empty(), check == PermissionCheck::Executed, "{name}");
         assert_eq!(!executed.is_empty(), check != PermissionCheck::First && name != "KV/Txn", "{name}");
         checked += 1;

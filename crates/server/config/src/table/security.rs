@@ -116,8 +116,8 @@ pub(super) const AUTH: &[Flag] = &[
     Flag::own(
         "auth-end-revoked-watches",
         Kind::Bool,
-        "false",
-        "End open watches when their user loses the permission to read. Not available in etcd, which keeps them open.",
+        "true",
+        "End open watches when their user loses access. With false they continue, as in etcd.",
     ),
     Flag::own(
         "gateway-cert-auth",

@@ -79,6 +79,8 @@ pub struct Authenticated {
     /// The auth revision when the login was applied. If it differs from the revision at the password check, the
     /// check must be repeated.
     pub auth_revision: u64,
+    /// The log index of the login.
+    pub index: u64,
 }
 
 macro_rules! calls {
@@ -187,6 +189,26 @@ calls! {
     pub authenticate: Authenticate(Login) -> Authenticated;
     /// A call of the Auth service. Passwords are already hashed.
     pub auth: Auth(AuthCall) -> AuthReply;
+}
+
+impl Request {
+    /// Whether it changes the cluster, or reads it through the log, although its entry is not refused when users have
+    /// changed meanwhile. Writes of keys are, so only these calls must know of every revocation in advance.
+    pub(crate) fn needs_current_users(&self) -> bool {
+        matches!(
+            self,
+            Request::Auth(_)
+                | Request::Compact(_)
+                | Request::Alarm(_)
+                | Request::LeaseGrant(_)
+                | Request::LeaseRevoke(_)
+                | Request::MemberAdd(_)
+                | Request::MemberRemove(_)
+                | Request::MemberUpdate(_)
+                | Request::MemberPromote(_)
+                | Request::MoveLeader(_)
+        )
+    }
 }
 
 impl Port {

@@ -93,6 +93,9 @@ pub enum Error {
     /// The caller gave a token that this member does not know.
     #[error("invalid auth token")]
     InvalidToken,
+    /// A watch stream was ended, because its client must log in, or log in again.
+    #[error("the watch needs a new login")]
+    WatchNeedsLogin,
     /// Invalid peer URLs.
     #[error("given member URLs are invalid")]
     BadPeerUrls,
@@ -142,6 +145,7 @@ impl Error {
             | Error::NoLeader
             | Error::Unproposed
             | Error::InvalidToken
+            | Error::WatchNeedsLogin
             | Error::BadPeerUrls
             | Error::NotEnoughStarted
             | Error::Unhealthy

@@ -7,8 +7,6 @@ use std::{
 
 use os::IgnorePoison;
 
-use super::simple_token;
-
 /// Users by token. Only the core writes them, because it decides whether a token is valid. Other threads only
 /// look up names.
 #[derive(Clone, Debug, Default)]
@@ -16,8 +14,7 @@ pub(crate) struct Holders(Arc<RwLock<HashMap<Arc<str>, Arc<str>>>>);
 
 impl Holders {
     pub(crate) fn user_of(&self, token: &str) -> Option<Arc<str>> {
-        let holders = self.0.read().ignore_poison();
-        holders.get(token).or_else(|| holders.get(simple_token::from_legacy(token)?.as_str())).cloned()
+        self.0.read().ignore_poison().get(token).cloned()
     }
 
     /// Changes the map.

@@ -57,12 +57,6 @@ pub trait Peers: Send {
         false
     }
 
-    /// Whether that member runs an earlier Mainstay, which accepts a simple token only with the index of the login's
-    /// own entry.
-    fn needs_legacy_tokens(&self, _id: MemberId) -> bool {
-        false
-    }
-
     /// The shortest recent round trip to that member; `None` until it is measured. It stays while the member is down.
     fn round_trip(&self, _id: MemberId) -> Option<Duration> {
         None

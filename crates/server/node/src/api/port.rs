@@ -35,6 +35,8 @@ pub(crate) enum Delivery {
     Reply(SlotId, Answer),
     /// The next response on a watch stream.
     Watch(StreamId, WatchFrame),
+    /// The end of a watch stream, after its responses.
+    WatchEnded(StreamId, Error),
     /// The next responses on several watch streams.
     FanOut(watch::FanOut),
 }
@@ -103,7 +105,7 @@ impl Slots {
     fn prefetch(&self, deliveries: &[Delivery]) {
         let slot = |ahead: usize| match deliveries.get(ahead)? {
             Delivery::Reply(id, _) => self.slots.get(id.index as usize),
-            Delivery::Watch(..) | Delivery::FanOut(_) => None,
+            Delivery::Watch(..) | Delivery::WatchEnded(..) | Delivery::FanOut(_) => None,
         };
         slot(2 * LETTERS_AHEAD).into_iter().for_each(os::prefetch::value);
         if let Some(Slot { state: SlotState::Waiting(Some(waker)), .. }) = slot(LETTERS_AHEAD) {
@@ -347,6 +349,7 @@ impl Port {
                         }
                     }
                     Delivery::Watch(stream, frame) => shared.streams.borrow_mut().receive(stream, frame),
+                    Delivery::WatchEnded(stream, why) => shared.streams.borrow_mut().end(stream, why),
                     Delivery::FanOut(events) => {
                         let receive = |(stream, frame)| shared.streams.borrow_mut().receive(stream, frame);
                         events.frames().filter_map(receive).for_each(Waker::wake);

@@ -63,6 +63,12 @@ impl WatchStreams {
         stream.waker.take()
     }
 
+    pub(super) fn end(&mut self, id: StreamId, why: Error) -> Option<Waker> {
+        let mut stream = self.open.get(&id)?.borrow_mut();
+        stream.end.get_or_insert(why);
+        stream.waker.take()
+    }
+
     pub(super) fn stop(&mut self) -> Vec<Waker> {
         self.open
             .values()
@@ -114,7 +120,7 @@ const SHORT_FRAMES: usize = 32;
 const SHORT_BYTES: usize = 6 << 10;
 
 impl WatchOutput {
-    /// The next response. Never returns `None` while the member runs. Call it only when the transport can
+    /// The next response. Returns `None` only after an error. Call it only when the transport can
     /// accept more: a stream whose frames are not taken falls back to reading history.
     pub async fn next(&mut self) -> Option<Result<WatchFrame, Error>> {
         poll_fn(|context| {

@@ -15,7 +15,6 @@ use super::{
     apply_log::{log_applied, log_cluster_version},
     apply_queue::AfterApply,
     compaction::{self, AfterCompaction},
-    contact::Contact,
     deletions,
     local::Local,
     member_changes,
@@ -223,10 +222,10 @@ impl Core {
         if let Ok(state::Reply::LeaseGrant(granted)) = &outcome {
             metrics().debugging_lease_ttl_total.observe(granted.ttl as f64);
         }
-        let token = outcome.as_ref().ok().and_then(|reply| {
-            let contact = Contact::new(&self.local, &self.state, &*self.peers);
-            self.identities.issue(reply, self.state.applied(), contact)
-        });
+        let token = outcome
+            .as_ref()
+            .ok()
+            .and_then(|reply| self.identities.issue(reply, self.state.applied(), &self.local));
         let wait_for_compaction = match effect {
             None => false,
             Some(effect) => {

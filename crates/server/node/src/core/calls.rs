@@ -38,7 +38,13 @@ impl From<Failure> for Error {
 
 impl Core {
     pub(super) fn call(&mut self, reply_to: ReplyTo, caller: MaybeCaller, request: Request) {
+        let is_client = caller.as_ref().is_some_and(|caller| !caller.internal);
         match self.identify(&caller) {
+            Ok(Identity::Known(subject))
+                if is_client && !subject.user.is_empty() && request.needs_current_users() =>
+            {
+                self.read_after_barrier(reply_to, caller, Read::Users(Box::new(request)));
+            }
             Ok(Identity::Known(subject)) => self.dispatch(reply_to, caller, subject, request),
             Ok(Identity::Later(index)) => self.wait_for_token(index, reply_to, caller, request),
             Err(error) => self.outbox.reply(reply_to, Err(error)),
@@ -93,7 +99,13 @@ impl Core {
         }
     }
 
-    fn dispatch(&mut self, reply_to: ReplyTo, caller: MaybeCaller, subject: Subject, request: Request) {
+    pub(super) fn dispatch(
+        &mut self,
+        reply_to: ReplyTo,
+        caller: MaybeCaller,
+        subject: Subject,
+        request: Request,
+    ) {
         /// Refuses a request if the caller lacks the permission for it.
         macro_rules! judged {
             ($request:expr) => {
@@ -239,7 +251,7 @@ impl Core {
             Request::Database(()) => self.after_flush(AfterFlush::Database(reply_to)),
             Request::Snapshot(snapshot) => {
                 judged!(snapshot);
-                self.after_flush(AfterFlush::Snapshot(reply_to));
+                self.after_flush(AfterFlush::Snapshot(reply_to, caller));
             }
             Request::MoveLeader(transfer) => {
                 let target = MemberId(judged!(transfer).target_id);

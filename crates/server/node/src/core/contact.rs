@@ -6,7 +6,7 @@ use cluster::Cluster;
 use state::State;
 use types::{MemberId, Moment};
 
-use super::{local::Local, tokens::TokenForm};
+use super::local::Local;
 use crate::api::peers::Peers;
 
 /// How long a member must be connected to count for a change of membership (upstream: `HealthInterval`).
@@ -55,16 +55,6 @@ impl<'a> Contact<'a> {
     /// Whether messages reach that member now.
     pub(super) fn is_connected(self, id: MemberId) -> bool {
         self.peers.active_since(id).is_some()
-    }
-
-    /// The form of simple tokens that the other members accept. If etcd and an earlier Mainstay are both present, no form
-    /// suits all of them, and etcd's is used.
-    pub(super) fn token_form(self) -> TokenForm {
-        let others =
-            || self.cluster.members().map(|member| member.id).filter(|id| *id != self.local.member_id);
-        let has_legacy = others().any(|id| self.peers.needs_legacy_tokens(id));
-        let has_etcd = || others().any(|id| self.is_connected(id) && !self.peers.fails_over(id));
-        if has_legacy && !has_etcd() { TokenForm::Legacy } else { TokenForm::Etcd }
     }
 
     /// The number of `members` that have been connected since `since`. This member always counts.

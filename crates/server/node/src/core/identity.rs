@@ -1,25 +1,19 @@
 //! Finds the user whose permissions apply to a request, from its token or certificate (contract/semantics.md
 //! 7.6).
 //!
-//! A simple token contains the log index of the entry that created it, or of the one before. A request with an unknown
-//! token waits until this member has applied both, because until then it cannot know whether the token exists.
+//! A token contains the log index of its login. A request with a token that seems invalid waits until this member has
+//! applied that entry, because until then it cannot know.
 
-use std::{
-    cmp::{Ordering, Reverse},
-    collections::BTreeMap,
-};
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use state::{Guarded, Rejection, State, Subject};
 use types::Moment;
 
-use super::{
-    contact::Contact,
-    local::Local,
-    tokens::{TokenForm, Tokens},
-};
+use super::{local::Local, tokens::Tokens};
 use crate::{
     api::{
-        Caller, Error, MaybeCaller, call::Request, port::ReplyTo, simple_token, watch::StreamId, write::Draft,
+        Caller, Claims, Error, MaybeCaller, call::Request, port::ReplyTo, simple_token, watch::StreamId,
+        write::Draft,
     },
     config::TokenKind,
 };
@@ -54,9 +48,6 @@ struct WaitingCaller {
 /// Owns the simple tokens, and the callers that wait for their tokens.
 pub(super) struct Identities {
     tokens: Tokens,
-    /// The token of the last login, in the legacy form. Once it has expired, it must not wait for the next entry, which
-    /// an idle cluster may never write.
-    last_legacy_token: String,
     /// Ordered by the index of the entry that creates the token, then by arrival, newest first.
     waiting: BTreeMap<(u64, Reverse<u64>), WaitingCaller>,
     arrivals: u64,
@@ -77,19 +68,13 @@ impl Unidentified {
 
 impl Identities {
     pub(super) fn new(tokens: Tokens) -> Identities {
-        Identities {
-            tokens,
-            last_legacy_token: String::new(),
-            waiting: BTreeMap::new(),
-            arrivals: 0,
-            displaced: Vec::new(),
-        }
+        Identities { tokens, waiting: BTreeMap::new(), arrivals: 0, displaced: Vec::new() }
     }
 
     /// The user of a caller, according to the current state. Authentication must be enabled.
     ///
     /// # Errors
-    /// `InvalidToken`.
+    /// `InvalidToken`; `OldRevision`.
     pub(super) fn identify(
         &mut self,
         caller: &MaybeCaller,
@@ -122,16 +107,12 @@ impl Identities {
                 if let Some(user) = self.tokens.user_of(token, local.now) {
                     return known(user);
                 }
-                let index = simple_token::index_of(token).ok_or(Error::InvalidToken)?;
-                match index.cmp(&state.applied()) {
-                    Ordering::Greater => Ok(Identity::Later(index)),
-                    Ordering::Equal if *token != self.last_legacy_token => Ok(Identity::Later(index + 1)),
-                    Ordering::Equal | Ordering::Less => Err(Error::InvalidToken),
-                }
+                let before_login = simple_token::index_of(token).ok_or(Error::InvalidToken)?;
+                wait_or_refuse(before_login.saturating_add(1), state)
             }
             TokenKind::Signed => match &caller.claims {
                 Some(claims) if claims.are_good_at(local.clock.unix_ms()) => {
-                    Ok(Identity::Known(claims.subject.clone()))
+                    identity_of_claims(claims, state)
                 }
                 Some(_) | None => Err(Error::InvalidToken),
             },
@@ -177,25 +158,15 @@ impl Identities {
 
     /// Issues the token of an applied login. Members with other types of tokens propose logins without a
     /// random part. No token is issued for these, because it could be guessed.
-    pub(super) fn issue(
-        &mut self,
-        outcome: &state::Reply,
-        index: u64,
-        contact: Contact<'_>,
-    ) -> Option<String> {
+    pub(super) fn issue(&mut self, outcome: &state::Reply, index: u64, local: &Local) -> Option<String> {
         let state::Reply::Authenticated { user, simple_token: prefix } = outcome else { return None };
-        let local = contact.local;
         let is_simple = matches!(local.config.tokens, TokenKind::Simple { .. });
         if !is_simple || prefix.is_empty() {
             return None;
         }
         let token = format!("{prefix}.{}", index - 1);
         self.tokens.assign(token.clone(), user, local.now);
-        self.last_legacy_token = format!("{prefix}.{index}");
-        Some(match contact.token_form() {
-            TokenForm::Etcd => token,
-            TokenForm::Legacy => self.last_legacy_token.clone(),
-        })
+        Some(token)
     }
 
     /// Revokes the tokens that a change to users has invalidated.
@@ -206,6 +177,26 @@ impl Identities {
             auth::Tokens::DropAll => self.tokens.clear(),
         }
     }
+}
+
+/// A signature cannot be revoked, so a signed token must show that its user still has the same password.
+fn identity_of_claims(claims: &Claims, state: &State) -> Result<Identity, Error> {
+    let Claims { subject, login, .. } = claims;
+    match login {
+        Some(login) if state.auth().password_digest(&subject.user) != Some(login.password) => {
+            wait_or_refuse(login.index, state)
+        }
+        // Others have signed it, and any change since then may have been a new password.
+        None if subject.revision < state.auth().revision() => {
+            Err(Rejection::Auth(auth::Rejection::OldRevision).into())
+        }
+        Some(_) | None => Ok(Identity::Known(subject.clone())),
+    }
+}
+
+/// Decides about a token that does not fit the current state, and whose login has this log index.
+fn wait_or_refuse(login: u64, state: &State) -> Result<Identity, Error> {
+    if login > state.applied() { Ok(Identity::Later(login)) } else { Err(Error::InvalidToken) }
 }
 
 /// Checks a request against the current permissions.

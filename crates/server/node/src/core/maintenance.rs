@@ -1,14 +1,22 @@
 //! Maintenance requests: status, hashes, snapshots.
 
 use mvcc::{HashKv, KvHash};
-use proto::etcdserverpb::{AlarmType, DowngradeInfo, HashKvResponse, HashResponse, StatusResponse};
+use proto::etcdserverpb::{
+    AlarmType, DowngradeInfo, HashKvResponse, HashResponse, SnapshotRequest, StatusResponse,
+};
 use state::State;
 use telemetry::log;
 use types::MemberId;
 
-use super::{Core, Raft, after_flush::AfterFlush, local::Local, persist::Persist};
+use super::{
+    Core, Raft,
+    after_flush::AfterFlush,
+    identity::{Identity, judge},
+    local::Local,
+    persist::Persist,
+};
 use crate::{
-    api::{Error, SnapshotImage, call::Reply, port::ReplyTo},
+    api::{Error, MaybeCaller, SnapshotImage, call::Reply, port::ReplyTo},
     file_size::FileSize,
     reader_thread::ReadJob,
 };
@@ -92,12 +100,26 @@ impl Core {
         }
     }
 
+    /// Checks the caller of a snapshot again, because the file may by now have writes that follow a revocation. A read
+    /// barrier would not prevent that, and would leave a cluster without a quorum without snapshots.
+    fn judge_snapshot(&mut self, caller: &MaybeCaller) -> Result<(), Error> {
+        match self.identify(caller)? {
+            Identity::Known(subject) => judge(&self.state, &subject, &SnapshotRequest {}),
+            Identity::Later(_) => Err(Error::InvalidToken),
+        }
+    }
+
     /// Continues work that waited for a flush of the file.
     pub(super) fn run_after_flush(&mut self, after: AfterFlush) {
+        if let AfterFlush::Snapshot(reply_to, caller) = &after
+            && let Err(error) = self.judge_snapshot(caller)
+        {
+            return self.outbox.reply(*reply_to, Err(error));
+        }
         let image =
             |persist: &Persist| SnapshotImage::new(persist.committed().image(), storage_version(&self.state));
         match after {
-            AfterFlush::Snapshot(reply_to) => {
+            AfterFlush::Snapshot(reply_to, _) => {
                 let image = image(&self.persist);
                 self.large_reads.ranges.loans.add(image.lender(), self.persist.committed().txid());
                 log!(Info, "sending database snapshot to client",

@@ -36,6 +36,11 @@ impl Outbox {
         self.deliveries(port).push(Delivery::Watch(stream, frame));
     }
 
+    /// Ends a watch stream.
+    pub(super) fn end_watch(&mut self, port: PortId, stream: StreamId, why: Error) {
+        self.deliveries(port).push(Delivery::WatchEnded(stream, why));
+    }
+
     /// Sends the same events on several watch streams of a port.
     pub(super) fn fan_out(&mut self, port: PortId, events: watch::FanOut) {
         self.deliveries(port).push(Delivery::FanOut(events));

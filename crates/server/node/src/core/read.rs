@@ -39,6 +39,8 @@ pub(super) enum Read {
     /// Only validates the request against the current versions. The change itself is proposed.
     Downgrade(pb::DowngradeRequest),
     Credentials(String),
+    /// Only reads the caller's permissions, for a request that [needs that](Request::needs_current_users).
+    Users(Box<Request>),
 }
 
 impl From<Read> for Request {
@@ -55,6 +57,7 @@ impl From<Read> for Request {
             Read::LeaseTimeToLive(request) => Request::LeaseTimeToLive(request),
             Read::Downgrade(request) => Request::Downgrade(request),
             Read::Credentials(user) => Request::Credentials(user),
+            Read::Users(request) => *request,
         }
     }
 }
@@ -75,6 +78,8 @@ impl Read {
             Read::Downgrade(request) => judge(state, subject, request),
             // Needed for logging in.
             Read::Credentials(_) => Ok(()),
+            // Judged when it is dispatched.
+            Read::Users(_) => Ok(()),
         }
     }
 }
@@ -128,6 +133,7 @@ impl Core {
             Read::LeaseKeepAlive(renew) => return self.renew_lease(reply_to, &renew),
             Read::LeaseTimeToLive(query) => return self.time_to_live(reply_to, query),
             Read::Credentials(user) => credentials(&user, state),
+            Read::Users(request) => return self.dispatch(reply_to, caller, subject, *request),
             Read::Downgrade(downgrade) => match versions::judge_downgrade(&downgrade, state) {
                 Ok(Some(change)) => {
                     return self.propose(reply_to, &caller, Draft::new(change), Subject::default());

@@ -34,7 +34,12 @@ pub(super) fn for_client(reply: state::Reply, token: Option<String>, state: &Sta
         }
         state::Reply::Authenticated { .. } => {
             let auth_revision = state.auth().revision();
-            Reply::Authenticate(Authenticated { header: local.header(state), token, auth_revision })
+            Reply::Authenticate(Authenticated {
+                header: local.header(state),
+                token,
+                auth_revision,
+                index: state.applied(),
+            })
         }
         // The only operation without a result that clients can propose.
         state::Reply::Nothing => versions::downgrade_reply(state, local),

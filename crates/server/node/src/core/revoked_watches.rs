@@ -1,12 +1,12 @@
-//! Ends open watches whose permission is revoked, if the operator has enabled that. By default, a watcher
-//! keeps the permissions that it had when it was created, as in upstream. With the option enabled, the entry
-//! that revokes the permission ends the watcher, which gets all events before that entry, and none after it.
+//! Ends open watches with the entry that takes their access away. They get no event after that entry.
 //!
-//! A new password ends the watchers that were created with a token, too. Passwords are compared by their salted
-//! hashes, so this also finds a user that was deleted and added again in entries that a leader's snapshot has replaced.
+//! A watcher whose user has lost the permission is cancelled. If only the credentials are no longer enough, after a new
+//! password or when authentication is enabled, the whole stream ends instead. etcd's Go client gives up a cancelled
+//! watcher, but after the end of a stream it logs in, and resumes all watchers where they were.
+//!
+//! Only the current state is compared, so this also works for entries that a leader's snapshot has replaced.
 
-use auth::Rejection as AuthRejection;
-use bytes::Bytes;
+use auth::{PasswordDigest, Rejection as AuthRejection};
 use mvcc::MvccError;
 use proto::etcdserverpb::WatchCreateRequest;
 use state::{Rejection, State, Subject};
@@ -17,24 +17,25 @@ use super::{
     local::Local,
     watches::{OpenStream, Watches, refusal},
 };
-use crate::api::{Error, watch::StreamId};
+use crate::api::Error;
 
 /// The user of a watch stream.
 pub(super) struct Login {
     pub(super) user: String,
-    /// The user's password hash when the watcher was created; `None` for a user without a password.
-    password_hash: Option<Bytes>,
+    /// The user's password when the watcher was created; `None` for a user without a password.
+    password: Option<PasswordDigest>,
 }
 
 impl Login {
     pub(super) fn new(user: String, state: &State) -> Login {
-        let password_hash = password_hash(&user, state).map(Bytes::copy_from_slice);
-        Login { user, password_hash }
+        Login { password: state.auth().password_digest(&user), user }
     }
 }
 
-fn password_hash<'a>(user: &str, state: &'a State) -> Option<&'a [u8]> {
-    state.auth().credential(user).ok().map(|credential| credential.hash)
+/// Why a watcher may not continue.
+enum Loss {
+    Permission,
+    Credentials,
 }
 
 impl Watches {
@@ -48,52 +49,51 @@ impl Watches {
             return Ok(());
         }
         self.notify(state)?;
-        let revoked: Vec<(StreamId, i64)> = self
+        let losses: Vec<_> = self
             .hub
             .watchers()
-            .filter(|(stream, _, range)| !self.may_go_on(*stream, range, state))
-            .map(|(stream, watch_id, _)| (stream, watch_id))
+            .filter_map(|(stream, id, range)| {
+                Some((stream, id, self.streams.get(&stream)?.loss(range, state)?))
+            })
             .collect();
         let reason = refusal(&Error::Rejected(Rejection::Auth(AuthRejection::PermissionDenied)));
-        for (stream, watch_id) in revoked {
-            self.hub.end_watcher(stream, watch_id, reason);
+        for (stream, watch_id, loss) in losses {
+            match loss {
+                Loss::Permission => self.hub.end_watcher(stream, watch_id, reason),
+                Loss::Credentials => {
+                    self.hub.close_stream(stream);
+                    self.ending.insert(stream);
+                }
+            }
         }
         Ok(())
-    }
-
-    /// Checks the user of the stream against the current permissions. A user whose token has expired keeps
-    /// its watchers.
-    fn may_go_on(&self, stream: StreamId, range: &KeyRange, state: &State) -> bool {
-        let Some(open) = self.streams.get(&stream) else { return true };
-        if open.has_old_password(state) {
-            return false;
-        }
-        let subject = Subject { user: open.user(), revision: state.auth().revision() };
-        let wanted = WatchCreateRequest {
-            key: range.key.clone(),
-            range_end: range.end.clone(),
-            ..WatchCreateRequest::default()
-        };
-        judge(state, &subject, &wanted).is_ok()
     }
 }
 
 impl OpenStream {
-    /// Whether the stream's token was issued for a password that the user no longer has.
-    fn has_old_password(&self, state: &State) -> bool {
-        let has_token = self.caller.as_ref().is_some_and(|caller| caller.token.is_some());
-        let is_old = |login: &Login| login.password_hash.as_deref() != password_hash(&login.user, state);
-        has_token && self.login.as_ref().is_some_and(is_old)
-    }
-
-    /// The user for whom the last watcher was created; without authentication, the name in the client's
-    /// certificate.
-    fn user(&self) -> String {
-        match (&self.login, &self.caller) {
-            (Some(login), _) => login.user.clone(),
-            (None, Some(caller)) if caller.internal || caller.is_member => auth::ROOT.to_owned(),
-            (None, caller) => {
-                caller.as_ref().and_then(|caller| caller.common_name.clone()).unwrap_or_default()
+    /// What the stream lacks to watch `range`. A user whose token has only expired keeps its watchers.
+    fn loss(&self, range: &KeyRange, state: &State) -> Option<Loss> {
+        let caller = self.caller.as_deref();
+        let has_token = caller.is_some_and(|caller| caller.token.is_some());
+        let may_read = |user: &str| {
+            let subject = Subject { user: user.to_owned(), revision: state.auth().revision() };
+            let (key, range_end) = (range.key.clone(), range.end.clone());
+            judge(state, &subject, &WatchCreateRequest { key, range_end, ..Default::default() }).is_ok()
+        };
+        match &self.login {
+            Some(login) if !may_read(&login.user) => Some(Loss::Permission),
+            Some(login) => {
+                let has_new_password = login.password != state.auth().password_digest(&login.user);
+                (has_token && has_new_password).then_some(Loss::Credentials)
+            }
+            // The watcher is from before authentication was enabled, when a client with a password had no token yet.
+            None => {
+                let is_enough = caller.is_some_and(|caller| {
+                    caller.internal
+                        || !has_token
+                            && (caller.is_member || caller.common_name.as_deref().is_some_and(may_read))
+                });
+                (!is_enough).then_some(Loss::Credentials)
             }
         }
     }

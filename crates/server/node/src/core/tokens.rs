@@ -11,20 +11,13 @@ use std::{
 
 use types::Moment;
 
-use crate::api::{holders::Holders, simple_token};
+use crate::api::holders::Holders;
 
 /// Maximum number of tokens; beyond that, the least recently used are dropped. A login is cheap for a client,
 /// and a token takes about 200 bytes on every member.
 const TOKENS_MAX: usize = 1 << 18;
 /// Maximum number of recently used tokens to skip, per new token, when looking for a token to evict.
 const SPARED_MAX: usize = 64;
-
-/// The index that the token of a login contains ([`simple_token`]).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TokenForm {
-    Etcd,
-    Legacy,
-}
 
 /// See the module.
 #[derive(Debug)]
@@ -61,14 +54,9 @@ impl Tokens {
         self.due.push_back((until, token));
     }
 
-    /// Returns the user of a token in either form, and restarts its lifetime.
+    /// Returns the user of a token, and restarts its lifetime.
     pub(super) fn user_of(&mut self, token: &str, now: Moment) -> Option<&str> {
-        let held = if self.held.contains_key(token) {
-            self.held.get_mut(token)
-        } else {
-            self.held.get_mut(simple_token::from_legacy(token)?.as_str())
-        };
-        let held = held.filter(|held| now < held.until)?;
+        let held = self.held.get_mut(token).filter(|held| now < held.until)?;
         held.until = now + self.ttl;
         Some(&held.user)
     }

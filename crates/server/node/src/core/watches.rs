@@ -41,6 +41,8 @@ pub(super) struct Watches {
     pub(super) streams: BTreeMap<StreamId, OpenStream>,
     /// The streams that have a login, by its user.
     by_user: BTreeMap<String, BTreeSet<StreamId>>,
+    /// The streams that need a login. They end after the responses that the hub has made for them so far.
+    pub(super) ending: BTreeSet<StreamId>,
     /// Empty between turns. Reused for the hub's effects, to save allocations.
     effects: Vec<Effect>,
 }
@@ -73,7 +75,13 @@ enum MayWatch {
 
 impl Watches {
     pub(super) fn new(hub: Hub) -> Watches {
-        Watches { hub, streams: BTreeMap::new(), by_user: BTreeMap::new(), effects: Vec::new() }
+        Watches {
+            hub,
+            streams: BTreeMap::new(),
+            by_user: BTreeMap::new(),
+            ending: BTreeSet::new(),
+            effects: Vec::new(),
+        }
     }
 
     pub(super) fn open(&mut self, port: PortId, stream: StreamId, caller: MaybeCaller, local: &Local) {
@@ -383,6 +391,11 @@ impl Watches {
         }
         // Kept, to reuse its memory.
         self.effects = effects;
+        while let Some(stream) = self.ending.pop_first() {
+            if let Some(open) = self.streams.get(&stream) {
+                outbox.end_watch(open.port, stream, Error::WatchNeedsLogin);
+            }
+        }
         caught_up
     }
 

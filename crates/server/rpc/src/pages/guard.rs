@@ -1,5 +1,7 @@
 //! Enforces who may call a route ([`Access`]), before its handler runs.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode, request::Parts};
 use node::Caller;
@@ -7,15 +9,10 @@ use proto::etcdserverpb::{AuthUserListRequest, RangeRequest};
 use routes::{Access, Route};
 use serve::{Answer, Peer};
 
-use crate::{gateway, thread::Thread};
+use crate::{config::Extent, gateway, thread::Thread};
 
-/// How much of a page the caller may see.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Extent {
-    Whole,
-    /// Without what is reserved for users who may read every key.
-    Public,
-}
+/// How long a page that anyone may call waits for the core to tell whether the caller may see all of it.
+const EXTENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Decides whether the handler of `route` may run.
 ///
@@ -30,13 +27,19 @@ pub(super) async fn admit(
     let caller = || caller_of(thread, peer, &request.headers);
     let has_users = thread.member.summary.auth_enabled();
     match route.access() {
-        Access::Anyone | Access::AsTheCall => {}
-        // Without users the core is not asked, so that these pages also answer while it is stuck.
-        Access::AnyoneInPart => {
-            if has_users && check_reads_all(thread, caller()).await.is_err() {
+        // These pages must also answer while the core is stuck.
+        Access::AnyoneInPart if has_users => {
+            let caller = caller();
+            let reads_all = caller != Caller::default()
+                && matches!(
+                    tokio::time::timeout(EXTENT_TIMEOUT, check_reads_all(thread, caller)).await,
+                    Ok(Ok(()))
+                );
+            if !reads_all {
                 return Ok(Extent::Public);
             }
         }
+        Access::Anyone | Access::AnyoneInPart | Access::AsTheCall => {}
         Access::TokenHolder => return Err(Answer::error(StatusCode::NOT_FOUND, "404 page not found")),
         Access::ReaderOfAll => check_reads_all(thread, caller()).await.map_err(refused)?,
         // Listing users serves as the check for root: only root may do it, which is verified at apply time.

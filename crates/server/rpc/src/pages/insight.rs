@@ -6,8 +6,9 @@ use http::{StatusCode, request::Parts};
 use proto::etcdserverpb::RangeRequest;
 use serve::{Answer, Peer};
 
-use super::guard::{Extent, caller_of, refused};
+use super::guard::{caller_of, refused};
 use crate::{
+    config::Extent,
     insight::{Insight, Shown},
     thread::Thread,
 };

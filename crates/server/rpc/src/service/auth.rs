@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::SystemTime};
 
-use node::{AuthCall, AuthReply, Authenticated, Caller, Login};
+use node::{AuthCall, AuthReply, Authenticated, Caller, Login, LoginClaim, PasswordDigest};
 use proto::etcdserverpb::{
     AuthUserAddRequest, AuthUserChangePasswordRequest, AuthenticateRequest, AuthenticateResponse,
 };
@@ -89,15 +89,16 @@ async fn log_in(
 ) -> Result<AuthenticateResponse, Reason> {
     for _ in 0..LOGIN_ATTEMPTS_MAX {
         let credentials = port.credentials(Caller::internal(), request.name.clone()).await?;
+        let password = PasswordDigest::of(&credentials.hash);
         if !common.passwords.verify(&request.password, credentials.hash).await? {
             return Err(Reason::AuthFailed);
         }
         let login = Login { user: request.name.clone(), token_prefix: common.tokens.prefix()? };
-        let Authenticated { header, token, auth_revision } =
+        let Authenticated { header, token, auth_revision, index } =
             port.authenticate(Caller::internal(), login).await?;
         let token = match token {
             Some(token) => token,
-            None => sign(common, request.name.clone(), auth_revision).await?,
+            None => sign(common, request.name.clone(), auth_revision, LoginClaim { password, index }).await?,
         };
         if auth_revision == credentials.auth_revision {
             return Ok(AuthenticateResponse { header: Some(header), token });
@@ -107,7 +108,12 @@ async fn log_in(
 }
 
 /// Creates a signed token, for which no log entry is needed.
-async fn sign(common: &Arc<Common>, user: String, revision: u64) -> Result<String, Reason> {
+async fn sign(
+    common: &Arc<Common>,
+    user: String,
+    revision: u64,
+    login: LoginClaim,
+) -> Result<String, Reason> {
     let Tokens::Signed(signer) = &*common.tokens else { return Err(Reason::AuthFailed) };
     if !signer.signs() {
         return Err(Reason::VerifyOnlyKey);
@@ -116,12 +122,12 @@ async fn sign(common: &Arc<Common>, user: String, revision: u64) -> Result<Strin
     let signed = if signer.signs_slowly() {
         let tokens = Arc::clone(&common.tokens);
         let work = move || match &*tokens {
-            Tokens::Signed(signer) => signer.sign(&user, revision, now),
+            Tokens::Signed(signer) => signer.sign(&user, revision, login, now),
             Tokens::Simple | Tokens::None => None,
         };
         common.passwords.run(work).await?
     } else {
-        signer.sign(&user, revision, now)
+        signer.sign(&user, revision, login, now)
     };
     signed.ok_or_else(|| Reason::Other("a token cannot be signed".into()))
 }

@@ -1,7 +1,7 @@
 //! Watches one range for internal use, and returns typed events.
 
 use bytes::{BufMut, BytesMut};
-use node::Caller;
+use node::{Caller, Error};
 use proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 
 use crate::{
@@ -38,6 +38,8 @@ impl Watching {
     pub(super) async fn next(&mut self) -> Result<News, Reason> {
         loop {
             let frame = match self.output.next().await {
+                // The caller has made no watch that it could resume.
+                Some(Err(Error::WatchNeedsLogin)) => return Err(Reason::InvalidAuthToken),
                 Some(frame) => frame?,
                 None => return Err(Reason::Other("lost watcher waiting for delete".into())),
             };

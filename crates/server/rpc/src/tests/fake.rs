@@ -454,7 +454,7 @@ impl Fake {
         }
         let token = Some(format!("{}.9", login.token_prefix)).filter(|_| !login.token_prefix.is_empty());
         let auth_revision = if stale { 10 } else { 9 };
-        Ok(Authenticated { header: header().unwrap_or_default(), token, auth_revision })
+        Ok(Authenticated { header: header().unwrap_or_default(), token, auth_revision, index: 10 })
     }
 
     pub(super) fn open_watch(&self, caller: Caller) -> (FakeInput, FakeOutput) {

@@ -1,4 +1,5 @@
-//! Signed tokens: JSON web tokens in the same form as etcd's (upstream: server/auth/jwt.go and its library).
+//! Signed tokens: JSON web tokens with the claims of etcd's (upstream: server/auth/jwt.go and its library), and with two
+//! more that etcd ignores ([`LoginClaim`]).
 
 use std::{
     collections::HashMap,
@@ -11,7 +12,7 @@ use base64::{
     alphabet::URL_SAFE,
     engine::{GeneralPurpose, GeneralPurposeConfig, general_purpose::NO_PAD},
 };
-use node::{Claims, Subject};
+use node::{Claims, LoginClaim, PasswordDigest, Subject};
 use os::IgnorePoison;
 use serde_json::{Value, json};
 
@@ -24,6 +25,10 @@ const FORGIVING: GeneralPurposeConfig = NO_PAD.with_decode_allow_trailing_bits(t
 const KNOWN_MAX: usize = 4096;
 /// Longer tokens are not remembered; in bytes.
 const KNOWN_BYTES_MAX: usize = 2048;
+
+/// The names of the claims of a [`LoginClaim`].
+const PASSWORD: &str = "mainstay_password_digest";
+const INDEX: &str = "mainstay_login_index";
 
 /// Signs and verifies tokens.
 pub struct Signer {
@@ -55,11 +60,23 @@ impl Signer {
     }
 
     /// A token for a user that logged in at this auth revision; `None` when it cannot be signed.
-    pub(crate) fn sign(&self, user: &str, revision: u64, now: SystemTime) -> Option<String> {
+    pub(crate) fn sign(
+        &self,
+        user: &str,
+        revision: u64,
+        login: LoginClaim,
+        now: SystemTime,
+    ) -> Option<String> {
         let nanos = i128::try_from(now.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos()).ok()?;
         let exp = (nanos + i128::from(self.ttl_nanos)).div_euclid(1_000_000_000);
         let header = json!({ "alg": self.method, "typ": "JWT" });
-        let claims = json!({ "exp": i64::try_from(exp).ok()?, "revision": revision, "username": user });
+        let claims = json!({
+            "exp": i64::try_from(exp).ok()?,
+            "revision": revision,
+            "username": user,
+            PASSWORD: BASE64.encode(login.password.0),
+            INDEX: login.index,
+        });
         let mut token = format!("{}.{}", encode(&header), encode(&claims));
         let signature = self.key.sign(token.as_bytes())?;
         token.push('.');
@@ -120,8 +137,16 @@ impl Signer {
         let user = claims.get("username")?.as_str()?.to_owned();
         // The same conversion to an integer as in Go.
         let revision = claims.get("revision")?.as_f64()? as u64;
-        Some(Claims { subject: Subject { user, revision }, expires_unix_ms })
+        Some(Claims { subject: Subject { user, revision }, expires_unix_ms, login: login(&claims) })
     }
+}
+
+fn login(claims: &Value) -> Option<LoginClaim> {
+    let digest = BASE64.decode(claims.get(PASSWORD)?.as_str()?).ok()?;
+    Some(LoginClaim {
+        password: PasswordDigest(digest.try_into().ok()?),
+        index: claims.get(INDEX)?.as_u64()?,
+    })
 }
 
 fn encode(part: &Value) -> String {

@@ -7,6 +7,7 @@ use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED2551
 use super::*;
 
 const TTL: i64 = 300_000_000_000;
+const LOGIN: node::LoginClaim = node::LoginClaim { password: node::PasswordDigest([7; 16]), index: u64::MAX };
 const RSA_PRIVATE: &[u8] = include_bytes!("testdata/rsa.pem");
 const RSA_PUBLIC: &[u8] = include_bytes!("testdata/rsa.pub.pem");
 const RSA_PKCS1: &[u8] = include_bytes!("testdata/rsa.pkcs1.pem");
@@ -52,10 +53,11 @@ fn token(signer_key: &[u8], header: &str, claims: &str) -> String {
 fn every_method_verifies_only_its_own_tokens() {
     let all: Vec<_> = methods().into_iter().map(|(method, keys)| (method, signer(method, &keys))).collect();
     for (method, signer) in &all {
-        let token = signer.sign("alice", 7, SystemTime::now()).unwrap();
+        let token = signer.sign("alice", 7, LOGIN, SystemTime::now()).unwrap();
         let claims = signer.claims_of(&token).unwrap_or_else(|| panic!("{method}"));
         assert_eq!((&*claims.subject.user, claims.subject.revision), ("alice", 7));
         assert!(claims.expires_unix_ms.is_some());
+        assert_eq!(claims.login, Some(LOGIN));
         for (other, verifier) in all.iter().filter(|(other, _)| other != method) {
             assert_eq!(verifier.claims_of(&token), None, "{other} takes a token of {method}");
         }
@@ -76,7 +78,7 @@ fn tokens_of_other_keys_are_refused() {
             "EdDSA" => generated(&PKCS_ED25519),
             _ => SigningKeys { private: Some(KeyPair::generate().unwrap().serialize_der()), public: None },
         };
-        let token = signer(method, &pick()).sign("alice", 7, SystemTime::now()).unwrap();
+        let token = signer(method, &pick()).sign("alice", 7, LOGIN, SystemTime::now()).unwrap();
         assert_eq!(signer(method, &pick()).claims_of(&token), None, "{method}");
     }
 }
@@ -84,10 +86,10 @@ fn tokens_of_other_keys_are_refused() {
 #[test]
 fn a_public_key_only_verifies() {
     for (method, keys) in methods().iter().filter(|(method, _)| !method.starts_with('H')) {
-        let token = signer(method, keys).sign("alice", 7, SystemTime::now()).unwrap();
+        let token = signer(method, keys).sign("alice", 7, LOGIN, SystemTime::now()).unwrap();
         let verifier = signer(method, &SigningKeys { private: None, ..keys.clone() });
         assert!(!verifier.signs() && verifier.claims_of(&token).is_some(), "{method}");
-        assert_eq!(verifier.sign("alice", 7, SystemTime::now()), None);
+        assert_eq!(verifier.sign("alice", 7, LOGIN, SystemTime::now()), None);
     }
 }
 
@@ -132,16 +134,16 @@ fn times_and_claims_are_checked_as_in_go() {
 fn a_token_expires() {
     let hour_ago = SystemTime::now() - Duration::from_secs(3600);
     let signer = signer("HS256", &keys(b"k", b""));
-    assert_eq!(signer.claims_of(&signer.sign("alice", 7, hour_ago).unwrap()), None);
+    assert_eq!(signer.claims_of(&signer.sign("alice", 7, LOGIN, hour_ago).unwrap()), None);
     let spent = Signer::new("HS256", &keys(b"k", b""), -1).unwrap();
-    let token = spent.sign("alice", 7, SystemTime::now()).unwrap();
+    let token = spent.sign("alice", 7, LOGIN, SystemTime::now()).unwrap();
     assert_eq!(spent.claims_of(&token), None);
 }
 
 #[test]
 fn all_key_formats_are_accepted() {
     let same = |method: &str, first: &SigningKeys, second: &SigningKeys| {
-        let token = signer(method, first).sign("alice", 1, SystemTime::now()).unwrap();
+        let token = signer(method, first).sign("alice", 1, LOGIN, SystemTime::now()).unwrap();
         assert!(signer(method, second).claims_of(&token).is_some(), "{method}");
     };
     same("RS256", &keys(RSA_PRIVATE, b""), &keys(RSA_PKCS1, b""));

@@ -10,8 +10,8 @@ use super::{
 use crate::contract::{common::*, gaps::KNOWN_GAPS};
 
 e2e::cases! { KNOWN_GAPS;
-    open_watches_continue => "grpc" [];
-    open_watches_end_if_enabled => "grpc" [];
+    open_watches_can_continue => "grpc" [];
+    open_watches_end => "grpc" [];
     a_large_range_ends => "grpc" [];
     chunks_of_a_range_end => "grpc" [];
 }
@@ -28,9 +28,13 @@ fn watch_both(root: &Client, ann: &Client) -> WatchStream {
     stream
 }
 
-/// Open watches continue by default, as in etcd.
-fn open_watches_continue() {
-    let server = server();
+/// That is what etcd does.
+fn open_watches_can_continue() {
+    let server = if is_etcd() {
+        server()
+    } else {
+        Server::start(&["--bcrypt-cost=4", "--auth-end-revoked-watches=false"])
+    };
     let client = server.client();
     let root = people(&client);
     root.ok(grant_permission(ROLE, Type::Read, "z", ""));
@@ -41,7 +45,7 @@ fn open_watches_continue() {
     assert_eq!((event.watch_id, events(&event).len(), event.canceled), (1, 1, false), "{event:?}");
 }
 
-fn open_watches_end_if_enabled() {
+fn open_watches_end() {
     if is_etcd() {
         return;
     }
@@ -64,7 +68,7 @@ fn open_watches_end_if_enabled() {
         },
     ];
     for take in takes {
-        let server = Server::start(&["--bcrypt-cost=4", "--auth-end-revoked-watches"]);
+        let server = server();
         let client = server.client();
         let root = people(&client);
         let mut stream = watch_both(&root, &login(&client, "ann"));
