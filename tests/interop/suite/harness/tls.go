@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -26,6 +27,9 @@ type TLS struct {
 	CAFile, CertFile, KeyFile string
 
 	config *tls.Config
+	ca     *x509.Certificate
+	caKey  *ecdsa.PrivateKey
+	issued int64
 }
 
 // NewTLS creates a certificate authority and a certificate with this common name, and writes them
@@ -44,18 +48,34 @@ func NewTLS(dir, commonName string) (*TLS, error) {
 	if err != nil {
 		return nil, err
 	}
+	authority := &TLS{CAFile: filepath.Join(dir, "ca.pem"), ca: ca, caKey: caKey}
+	if err := writePEM(authority.CAFile, "CERTIFICATE", caDER); err != nil {
+		return nil, err
+	}
+	return authority.Issue(dir, commonName, "127.0.0.1", "localhost")
+}
+
+// Issue writes another certificate of an authority from [NewTLS] to a directory of its own.
+func (t *TLS) Issue(dir, commonName string, hosts ...string) (*TLS, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
+	t.issued++
 	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: commonName},
-		NotBefore: ca.NotBefore, NotAfter: ca.NotAfter,
+		SerialNumber: big.NewInt(1 + t.issued), Subject: pkix.Name{CommonName: commonName},
+		NotBefore: t.ca.NotBefore, NotAfter: t.ca.NotAfter,
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
 	}
-	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, ca, &key.PublicKey, caKey)
+	for _, host := range hosts {
+		if address := net.ParseIP(host); address != nil {
+			leaf.IPAddresses = append(leaf.IPAddresses, address)
+		} else {
+			leaf.DNSNames = append(leaf.DNSNames, host)
+		}
+	}
+	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, t.ca, &key.PublicKey, t.caKey)
 	if err != nil {
 		return nil, err
 	}
@@ -63,16 +83,16 @@ func NewTLS(dir, commonName string) (*TLS, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &TLS{CAFile: filepath.Join(dir, "ca.pem"), CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem")}
-	for _, f := range []struct {
-		path, kind string
-		der        []byte
-	}{{t.CAFile, "CERTIFICATE", caDER}, {t.CertFile, "CERTIFICATE", leafDER}, {t.KeyFile, "PRIVATE KEY", keyDER}} {
-		if err := os.WriteFile(f.path, pem.EncodeToMemory(&pem.Block{Type: f.kind, Bytes: f.der}), 0o600); err != nil {
-			return nil, err
-		}
+	issued := *t
+	issued.CertFile, issued.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	if err := errors.Join(writePEM(issued.CertFile, "CERTIFICATE", leafDER), writePEM(issued.KeyFile, "PRIVATE KEY", keyDER)); err != nil {
+		return nil, err
 	}
-	return t, t.load()
+	return &issued, issued.load()
+}
+
+func writePEM(path, kind string, der []byte) error {
+	return os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600)
 }
 
 // OpenTLS reads existing files: a certificate authority, a certificate that it has signed, and that
@@ -98,6 +118,9 @@ func (t *TLS) load() error {
 	t.config = &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
 	return nil
 }
+
+// Config returns the settings of a client with the certificate.
+func (t *TLS) Config() *tls.Config { return t.config.Clone() }
 
 // Dial returns the option that makes [Dial] use the client certificate.
 func (t *TLS) Dial() grpc.DialOption {
