@@ -171,7 +171,7 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
     let mut request = compat::introduce(&shared.config, request).body(()).map_err(io::Error::other)?;
     shared.founding.add_to(request.headers_mut());
     let response = Download::begin(&shared.dialer, url, &request).await?;
-    if response.status() == StatusCode::FORBIDDEN {
+    if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
         let why = response
             .into_body()
             .refusal()
@@ -196,7 +196,6 @@ async fn ask(shared: &Shared, peer: &Peer, stream: Stream, url: &Url) -> Result<
     match head.status {
         StatusCode::OK => {
             let is_mainstay = head.headers.contains_key(compat::FAILOVER);
-            peer.status.set_legacy_tokens(is_mainstay && !head.headers.contains_key(compat::ETCD_TOKENS));
             peer.status.opened(stream, is_mainstay);
             peer.status.set_founding(claim.founding, asked_at);
             Ok((body, claim))
