@@ -35,7 +35,7 @@ pub(crate) fn hash_kv(
 }
 
 /// The number of entries that the log of a member of Mainstay has beyond its database at `path`. After a kill, that is
-/// up to five seconds of writes. `None` if there are none, or that cannot be told.
+/// up to a second of writes. `None` if there are none, or that cannot be told.
 pub(crate) fn unapplied_entries(path: &Path, key: Key<'_>) -> Option<u64> {
     let wal_dir = dbfile::side_dir(path)?.with_file_name("wal");
     let file = keys::file(path, key).ok()?;

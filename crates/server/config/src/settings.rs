@@ -161,9 +161,9 @@ pub struct Storage {
     pub quota_bytes: Option<u64>,
     /// The quota that Status reports: the configured value, or 2 GiB if that is 0.
     pub quota_reported: i64,
-    /// Time from a write until the backend commits it, if space is short.
+    /// Time from a write until the backend commits it, if no other follows or space is short.
     pub backend_batch_interval: Duration,
-    /// The same while there is room, if the interval is configured.
+    /// The same while writes go on and there is room, if the interval is configured.
     pub backend_batch_age: Option<Duration>,
     /// Number of operations that cause an immediate commit of the backend, never 0.
     pub backend_batch_limit: u64,

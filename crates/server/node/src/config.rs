@@ -85,9 +85,9 @@ pub struct Config {
     pub quota_bytes: Option<u64>,
     /// The quota that `Status` reports: the flag as given, 2 GiB for 0.
     pub quota_reported: i64,
-    /// Time from a write until the backend commits it, if the quota or the disk is nearly full.
+    /// Time from a write until the backend commits it, if no other follows, or if the quota or the disk is nearly full.
     pub backend_batch_interval: Duration,
-    /// The same while there is room.
+    /// The same while writes go on and there is room.
     pub backend_batch_age: Duration,
     /// Number of operations that triggers an immediate backend commit.
     pub backend_batch_limit: usize,
@@ -204,8 +204,8 @@ impl Config {
     /// The default of [`Config::compaction_hash_bytes_max`].
     pub const COMPACTION_HASH_BYTES_MAX: u64 = 256 << 20;
     /// The default of [`Config::backend_batch_age`]. With the wait for an append and the commit itself, the file is at
-    /// most five seconds old.
-    pub const BATCH_AGE: Duration = Duration::from_millis(4200);
+    /// most a second old.
+    pub const BATCH_AGE: Duration = Duration::from_millis(800);
 
     /// etcd's defaults for a member with this name and data directory.
     pub fn new(name: &str, data_dir: impl Into<PathBuf>) -> Config {

@@ -31,7 +31,7 @@
 //!
 //! - A put is refused before it is proposed if the disk is full, the quota is used up, or too many requests are
 //!   waiting. Permissions are checked when the put is applied. Its changes are committed to the backend later, in a
-//!   batch with others (`core/persist.rs`): when that is full, or about four seconds old.
+//!   batch with others (`core/persist.rs`): when writes pause, or the batch is full or almost a second old.
 //! - Entries are applied in groups. Before each group, the leaf nodes that it needs from the key index are
 //!   prefetched into the CPU cache (`State::prefetch`).
 //! - The rows of a range come from a pinned `bolt` snapshot, or from memory when they are not committed yet. A

@@ -99,7 +99,7 @@ pub(super) const MEMBER: &[Flag] = &[
         "backend-batch-interval",
         Kind::Duration,
         "0",
-        "Time from a write until the database file has it; 0 for 4.2s, or 100ms if space is short. A commit may be up to half of that, and 600ms, late. The log has each write at once.",
+        "Time from a write until the database file has it; 0 for 100ms, or up to a second while writes go on without a pause. The log has each write at once.",
     ),
     Flag::new(
         "backend-batch-limit",

@@ -5,7 +5,7 @@
 //! the WAL are written only after the backend contains at least their index.
 //!
 //! A commit takes three syncs and rewrites the top of each tree, however few rows it has. The log has already made the
-//! rows durable, so a batch is sealed only when it is full or old, or when a call needs the file.
+//! rows durable, so a batch is sealed only when it is full or old, when writes pause, or when a call needs the file.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -43,8 +43,8 @@ const BATCH_BYTES: u64 = 2 << 20;
 const BATCH_BYTES_PER_WRITE: u64 = 200;
 /// A generous estimate of how many bytes the file grows for each byte of a batch's keys and values.
 const GROWTH_PER_BYTE: u64 = 4;
-/// How long a sealed batch waits for an append, which saves a sync of the log.
-const APPEND_WAIT_MAX: Duration = Duration::from_millis(600);
+/// How long a sealed batch waits for an append while writes go on, which saves a sync of the log.
+const APPEND_WAIT_MAX: Duration = Duration::from_millis(100);
 /// How long the stopping core waits for the log or backend thread before it checks again.
 pub(super) const SEAL_POLL: Duration = Duration::from_millis(100);
 
@@ -70,7 +70,9 @@ pub(super) struct Persist {
     waiting: Option<Batch>,
     /// The batch that the backend thread is writing, and the running total of bytes put at the end of that batch.
     running: Option<(SnapshotBase, u64)>,
-    /// When the next batch is sealed; `None` while nothing has changed.
+    /// The changes that no batch has yet.
+    unsealed: Option<Unsealed>,
+    /// When the next batch is sealed; `None` while nothing has changed, or nothing can be sealed.
     due: Option<Moment>,
     /// Whether a call waits for a commit, so that the next batch must be sealed immediately.
     wanted: bool,
@@ -95,6 +97,15 @@ pub(super) struct Persist {
     pub(super) lease_owners: Records,
     /// Reports the free space of the disk.
     gauge: Gauge,
+}
+
+/// The times of the changes since the last batch.
+#[derive(Clone, Copy, Debug)]
+struct Unsealed {
+    first_at: Moment,
+    last_at: Moment,
+    /// The applied index at `last_at`.
+    applied: u64,
 }
 
 /// A sealed batch.
@@ -137,6 +148,7 @@ impl Persist {
             base,
             waiting: None,
             running: None,
+            unsealed: None,
             due: None,
             wanted: false,
             last_batch: 0,
@@ -279,16 +291,18 @@ impl Persist {
             // With a raft snapshot at the end of the log, all earlier segments can be removed.
             self.force_snapshot(state.applied());
         }
-        if self.is_busy() {
-            return;
-        }
-        if state.is_mid_entry() {
-            // The batch follows as soon as the whole entry is applied.
-            self.due = None;
+        let (now, applied) = (local.now, state.applied());
+        let unsealed = match self.unsealed {
+            Some(known) if known.applied == applied => known,
+            Some(known) => Unsealed { last_at: now, applied, ..known },
+            None => Unsealed { first_at: now, last_at: now, applied },
+        };
+        self.unsealed = state.is_dirty().then_some(unsealed);
+        self.due = None;
+        if self.is_busy() || state.is_mid_entry() {
             return;
         }
         if !state.is_dirty() {
-            self.due = None;
             self.wanted &= self.snapshots.is_forced();
             if !self.wanted {
                 return;
@@ -302,7 +316,7 @@ impl Persist {
         let full =
             state.dirty_writes() >= writes_max || self.unflushed_bytes(state.counts().put_bytes) >= bytes_max;
         if full || self.wanted {
-            return self.seal(state, journal, local.now, None);
+            return self.seal(state, journal, now, None);
         }
         // Near the quota or a full disk, do not postpone the commit: the quota only counts what is committed, and a
         // larger commit needs more free space at once.
@@ -310,10 +324,14 @@ impl Persist {
         let has_room =
             self.gauge.level() == Level::Ample && local.config.quota_bytes.is_none_or(|quota| size < quota);
         let age = if has_room { local.config.backend_batch_age } else { local.config.backend_batch_interval };
-        let due = self.due.map_or(local.now + age, |due| due.min(local.now + age));
-        self.due = Some(due);
-        if due <= local.now {
-            self.seal(state, journal, local.now, Some(due + APPEND_WAIT_MAX.min(age / 2)));
+        let old_at = unsealed.first_at + age;
+        let paused_at = unsealed.last_at + local.config.backend_batch_interval;
+        if paused_at <= now {
+            self.seal(state, journal, now, None);
+        } else if old_at <= now {
+            self.seal(state, journal, now, Some(old_at + APPEND_WAIT_MAX.min(age / 2)));
+        } else {
+            self.due = Some(old_at.min(paused_at));
         }
     }
 
@@ -338,6 +356,7 @@ impl Persist {
 
     /// Seals a batch, and sends it if that is possible already.
     fn seal(&mut self, state: &mut State, journal: &mut Journal, now: Moment, waits_until: Option<Moment>) {
+        self.unsealed = None;
         self.due = None;
         self.wanted = false;
         let sealed = state.seal();
@@ -402,6 +421,7 @@ impl Persist {
         self.base = SnapshotBase { meta: snapshot.meta.clone(), membership: snapshot.data.clone() };
         self.waiting = None;
         self.running = None;
+        self.unsealed = None;
         self.due = None;
         self.wanted = false;
         self.snapshots = RaftSnapshots::new(index);

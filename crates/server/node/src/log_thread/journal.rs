@@ -41,8 +41,8 @@ pub(crate) struct Journal {
     bytes_since_purge: u64,
     /// Whether the side file may have changed since it was last synced.
     side_has_changed: bool,
-    /// The side file is not synced again before this moment.
-    side_rests_until: Moment,
+    /// When these changes are synced.
+    side_due: Option<Moment>,
 }
 
 impl Journal {
@@ -59,7 +59,7 @@ impl Journal {
             bytes_since_snapshot,
             bytes_since_purge: 0,
             side_has_changed: true,
-            side_rests_until: Moment(0),
+            side_due: None,
         }
     }
 
@@ -204,10 +204,11 @@ impl Journal {
         self.thread.send(LogJob::LeaveOldKeys { data_key, below, may_retire });
     }
 
-    /// Makes the side file durable, but not more often than once in `interval`.
-    pub(crate) fn sync_side(&mut self, now: Moment, interval: Duration) {
-        if now >= self.side_rests_until && std::mem::take(&mut self.side_has_changed) {
-            self.side_rests_until = now + interval;
+    /// Makes the side file durable, `delay` after the first call that finds it changed. One sync then covers both a
+    /// lone write and the hard state that follows it.
+    pub(crate) fn sync_side(&mut self, now: Moment, delay: Duration) {
+        if self.side_has_changed && *self.side_due.get_or_insert(now + delay) <= now {
+            (self.side_has_changed, self.side_due) = (false, None);
             self.thread.send(LogJob::SyncSide);
         }
     }

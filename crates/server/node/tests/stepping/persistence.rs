@@ -135,9 +135,9 @@ fn large_values_are_committed_before_the_interval_ends() {
     }
 }
 
-/// Makes a put every 500 ms, and returns the times of the commits in the first ten seconds. The core only gets the turns
-/// that it asks for.
-fn commit_times(quota_bytes: Option<u64>, puts: u64) -> Vec<u64> {
+/// Makes puts at an interval, and returns the times of the commits in the first three seconds. The core only gets the
+/// turns that it asks for.
+fn commit_times(quota_bytes: Option<u64>, puts: u64, interval_ms: u64) -> Vec<u64> {
     let disk = SimDisk::new();
     let config = Config { backend_batch_age: Config::BATCH_AGE, quota_bytes, ..config() };
     let mut world = World::with(config, FakePeers::default(), disk.clone());
@@ -153,29 +153,31 @@ fn commit_times(quota_bytes: Option<u64>, puts: u64) -> Vec<u64> {
         if world.member.next_wake().unwrap() <= world.time.now() {
             world.settle();
         }
-        if ms % 500 == 0 && ms / 500 < puts {
+        if ms % interval_ms == 0 && ms / interval_ms < puts {
             put_at_once(&mut world, 1, 1);
         }
-        world.wait(50);
+        world.wait(10);
         database() != before
     };
-    (0..10_000).step_by(50).filter(commits).collect()
+    (0..3000).step_by(10).filter(commits).collect()
 }
 
 #[test]
-fn the_database_is_at_most_five_seconds_old() {
-    assert_eq!(commit_times(None, 1), [4200 + 600]);
+fn the_database_has_every_write_when_writes_have_paused() {
+    assert_eq!(commit_times(None, 3, 500), [100, 600, 1100]);
+    assert_eq!(commit_times(None, 20, 20), [380 + 100]);
+}
+
+/// Each batch is sealed after 800 ms, and waits for the next append instead of syncing the log itself.
+#[test]
+fn the_database_is_at_most_a_second_old_while_writes_go_on() {
+    assert_eq!(commit_times(None, 100, 90), [810, 1620, 2430]);
 }
 
 /// The quota is compared with the size of the file, so late commits would let more writes through.
 #[test]
 fn commits_are_not_postponed_near_the_quota() {
-    assert_eq!(commit_times(Some(8 << 20), 3), [150, 650, 1150]);
-}
-
-#[test]
-fn a_batch_waits_for_the_next_append_instead_of_syncing_the_log_itself() {
-    assert_eq!(commit_times(None, 20), [4500, 9000]);
+    assert_eq!(commit_times(Some(8 << 20), 6, 60), [120, 240, 390]);
 }
 
 #[test]
@@ -206,7 +208,7 @@ fn only_its_own_worker_syncs_the_side_file() {
         world.settle();
         put_at_once(&mut world, 1, 1);
         let others: Vec<Part> = Part::ALL.into_iter().filter(|part| *part != stalled).collect();
-        for _ in 0..10 {
+        for _ in 0..15 {
             world.wait(100);
             world.settle_parts(&others, &mut answer);
         }
@@ -411,11 +413,16 @@ fn idle(world: &mut World, disk: &SimDisk, millis: u64) -> u64 {
     disk.io_count() - before
 }
 
+/// No batch makes the commit index durable for five seconds.
+fn rare_batches() -> Config {
+    let interval = std::time::Duration::from_secs(5);
+    Config { backend_batch_interval: interval, backend_batch_age: interval, ..config() }
+}
+
 #[test]
 fn a_quiet_leader_writes_its_commit_index_once() {
     let disk = SimDisk::new();
-    let config = Config { backend_batch_age: Config::BATCH_AGE, ..config() };
-    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    let mut world = World::with(rare_batches(), FakePeers::default(), disk.clone());
     world.lead();
     idle(&mut world, &disk, 11_030);
     put_at_once(&mut world, 1, 1);
@@ -432,8 +439,7 @@ fn a_quiet_leader_writes_its_commit_index_once() {
 #[test]
 fn a_quiet_follower_writes_its_commit_index() {
     let disk = SimDisk::new();
-    let config = Config { backend_batch_age: Config::BATCH_AGE, ..config() };
-    let mut world = World::with(config, FakePeers::default(), disk.clone());
+    let mut world = World::with(rare_batches(), FakePeers::default(), disk.clone());
     let leader = world.follow(2);
     let (_, index) = logged(&disk);
     let from_leader = Message { from: leader, to: world.own(), term: 2, ..Message::default() };
