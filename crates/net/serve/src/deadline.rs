@@ -22,7 +22,9 @@ pub struct Deadline {
 impl Deadline {
     /// The time after `timeout`; `None` if that overflows the clock.
     pub fn after(thread: &Rc<Thread>, timeout: Duration) -> Option<Deadline> {
-        let at = thread.now().checked_add(timeout)?;
+        // The thread's cached time may be older than the request. The call would then end before its client's deadline, and
+        // etcd's Go client would repeat it, even a write that takes effect.
+        let at = Instant::now().checked_add(timeout)?;
         Some(Deadline { at, thread: Rc::clone(thread), timer: None })
     }
 

@@ -75,7 +75,7 @@ pub struct Exchange {
     waits: u32,
     /// Whether only part of a message was sent. The call can then end only with a reset.
     mid_message: bool,
-    /// Whether [`Exchange::answer`] has sent everything, or the stream was refused.
+    /// Whether [`Exchange::answer`] has sent everything.
     is_answered: bool,
 }
 
@@ -237,15 +237,6 @@ impl Exchange {
     /// server, the client then reports the deadline by its own clock.
     pub(crate) fn poll_ended(&mut self, cx: &mut Context<'_>) -> Poll<End> {
         if self.mid_message { self.poll_deadline(cx, OVERTIME) } else { self.poll_end(cx) }
-    }
-
-    /// Tells a client of gRPC that the call was not processed, in place of its status (RFC 9113, 8.7). Nothing of the reply
-    /// may have been sent, and the call must have had no effect.
-    pub fn refuse_stream(&mut self) {
-        if let ReplyTarget::Grpc(line) = &mut self.target {
-            line.reply.reset(http2::Code::REFUSED_STREAM);
-            self.is_answered = true;
-        }
     }
 
     /// Ends the call. Returns the status code for the metrics.

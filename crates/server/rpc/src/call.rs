@@ -2,7 +2,6 @@
 
 mod fate;
 mod open;
-mod pass_on;
 mod queue;
 mod reply;
 mod request;
@@ -68,8 +67,6 @@ pub(crate) struct Call {
     /// Whether the request may change anything.
     pub(crate) writes: bool,
     needs_leader: bool,
-    /// See [`Head::repeats_refused`].
-    repeats_refused: bool,
     /// The interval at which a watch stream receives its events.
     pub(crate) gather: Option<Duration>,
     /// The client's API version; `None` if the header is not valid text.

@@ -17,8 +17,6 @@ pub(crate) struct Head {
     pub(crate) needs_leader: bool,
     /// `hasleader: recent`: see [`node::Caller::fails_fast`]. Not in etcd.
     pub(crate) fails_fast: bool,
-    /// Whether the client is gRPC's library for Go, which repeats a call once if its stream is refused.
-    pub(crate) repeats_refused: bool,
     /// `watch-gather-ms`: the interval at which a watch stream receives its events. Not in etcd.
     pub(crate) gather: Option<Duration>,
     /// The client's API version, as received; `None` when absent.
@@ -45,9 +43,6 @@ pub(crate) fn parse(parts: &Parts) -> Result<Head, NotGrpc> {
             "authorization" if authorization.is_none() => authorization = Some(bytes),
             "hasleader" if bytes == b"recent" => head.fails_fast = true,
             "hasleader" => head.needs_leader |= bytes == b"true",
-            "user-agent" => {
-                head.repeats_refused = value.to_str().is_ok_and(|agent| agent.contains("grpc-go/"));
-            }
             "watch-gather-ms" => head.gather = milliseconds(bytes),
             "client-api-version" if head.api_version.is_none() => head.api_version = Some(value.clone()),
             "grpcgateway-accept" => head.from_gateway = true,

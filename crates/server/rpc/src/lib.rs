@@ -65,7 +65,6 @@ pub mod metrics;
 mod origin;
 mod page_calls;
 mod pages;
-mod passed_on;
 mod passwords;
 mod peer_guard;
 mod port;

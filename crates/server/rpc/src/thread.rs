@@ -1,10 +1,6 @@
 //! State shared by the calls of one network thread.
 
-use std::{
-    cell::{Cell, RefCell},
-    rc::Rc,
-    sync::Arc,
-};
+use std::{cell::Cell, rc::Rc, sync::Arc};
 
 use node::Outage;
 use serve::exchange::Cut;
@@ -19,7 +15,6 @@ use crate::{
     fairness::Queues,
     member::MemberClient,
     metrics::{Metrics, Shard},
-    passed_on::PassedOn,
     watch_memory::{ConnectionWatchers, UnreadBodies},
 };
 
@@ -45,7 +40,6 @@ pub(crate) struct Thread {
     /// Memory for a short reply. Only the call that is being polled uses it.
     pub(crate) spare: Cell<Vec<u8>>,
     pub(crate) queues: Queues,
-    pub(crate) passed_on: RefCell<PassedOn>,
     pub(crate) connection_watchers: ConnectionWatchers,
     pub(crate) unread_bodies: UnreadBodies,
     /// Has [`KEY_READS_MAX`] permits, and is never closed.
@@ -65,7 +59,6 @@ impl Thread {
             leaderless: watch::Sender::new(0),
             late_since: Cell::new((Instant::now(), None)),
             spare: Cell::default(),
-            passed_on: RefCell::default(),
             connection_watchers: ConnectionWatchers::default(),
             unread_bodies: UnreadBodies::default(),
             key_reads: Arc::new(Semaphore::new(KEY_READS_MAX)),

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// callTimeout is longer than the servers' own timeouts.
-	callTimeout = 15 * time.Second
+	// callTimeout is longer than any fault, and several times the servers' own timeouts, after which the client may try again.
+	callTimeout = 30 * time.Second
 	// hastyTimeout is the timeout of a hasty put. It ends well before a silent leader is replaced.
 	hastyTimeout = 400 * time.Millisecond
 )

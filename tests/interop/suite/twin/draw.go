@@ -12,7 +12,7 @@ func Draw(seed uint64, count int) (schedules []Schedule) {
 		s := Schedule{size: pick(random, 1, 3, 3, 3, 3, 3, 3, 3, 5, 5), hasTLS: random.IntN(5) == 0}
 		for n := range pick(random, 1, 1, 2, 2, 3) {
 			f := drawFault(random, s.size)
-			f.at, f.seconds = min(n, 1)*random.IntN(8), 1+random.IntN(12)
+			f.at, f.seconds = min(n, 1)*random.IntN(8), 1+random.IntN(pick(random, 12, 12, 12, 20))
 			s.faults = append(s.faults, f)
 		}
 		if s.validate() == nil && !seen[s.String()] {

@@ -12,7 +12,7 @@ import (
 
 // Load describes what the clients do.
 const Load = `etcd's Go client runs once for each member (pinned) and once with all endpoints. Each makes a put, a get and a
-compare-and-swap a second, with a deadline of 15 s, and every two seconds a put that it leaves after 0.4 s. It has two
+compare-and-swap a second, with a deadline of 30 s, and every two seconds a put that it leaves after 0.4 s. It has two
 watches, one with hasleader. It keeps leases of 5 and 10 s alive, which are lost if it gives them up or they expire.
 It renews a third lease of 5 s each second and never gives it up, so that one counts only if it expires.
 `

@@ -1,6 +1,6 @@
 //! Reports when this member cannot serve, so that clients can switch to another member.
 //!
-//! Calls are refused early only if their callers have asked for that. etcd's Go client never repeats a refused write, and
+//! Calls are refused early only if their callers have asked for that. etcd's Go client does not repeat a write after `no leader`, and
 //! a member without a leader cannot know whether any other member serves.
 
 use std::time::Duration;

@@ -20,8 +20,6 @@ pub(crate) struct Failure {
     end: End,
     /// Whether `end` tells the truth about the write. Otherwise it is only about the reply.
     is_verdict: bool,
-    /// Whether the member has had no leader to propose the write to, for the whole request timeout.
-    is_unproposed: bool,
 }
 
 impl Unproposed {
@@ -31,7 +29,7 @@ impl Unproposed {
 
     /// Refuses the request.
     pub(crate) fn refuse(&self, end: impl Into<End>) -> Failure {
-        Failure { end: end.into(), is_verdict: true, is_unproposed: false }
+        Failure { end: end.into(), is_verdict: true }
     }
 
     /// Must be called when the request is passed to the member.
@@ -43,24 +41,20 @@ impl Unproposed {
 impl Proposed {
     /// The member has answered with this error. The member refuses only what it has not executed.
     pub(crate) fn verdict(self, error: impl Into<Reason>) -> Failure {
-        let reason = error.into();
-        Failure { is_unproposed: reason == Reason::ContextDeadline, end: End::from(reason), is_verdict: true }
+        Failure { end: End::from(error.into()), is_verdict: true }
     }
 }
 
 impl From<End> for Failure {
     fn from(end: End) -> Failure {
-        Failure { end, is_verdict: false, is_unproposed: false }
+        Failure { end, is_verdict: false }
     }
 }
 
 impl Call {
     /// What the client is told about a failure. A read may be refused at any time.
     #[cold]
-    pub(crate) fn end_of(&mut self, failure: Failure) -> End {
-        if failure.is_unproposed {
-            self.pass_on();
-        }
+    pub(crate) fn end_of(&self, failure: Failure) -> End {
         match failure.end {
             End::Failed(status) if self.writes && !failure.is_verdict && status.fate() != Fate::Unknown => {
                 Status::reply_lost().into()

@@ -221,7 +221,6 @@ impl Call {
             overdraft: None,
             writes: method.writes(),
             needs_leader: head.needs_leader,
-            repeats_refused: head.repeats_refused,
             api_version: settings.api_version,
             gather: head.gather,
             started: None,

@@ -354,7 +354,6 @@ impl Fake {
         match &request.key[..] {
             b"hang" => self.hang().await,
             b"unproposed" => return Err(Error::Unproposed),
-            b"in doubt" => return Err(Error::Timeout),
             b"full" => return Err(Rejection::NoSpace.into()),
             _ => {
                 self.knobs.pairs.lock().unwrap().insert(request.key, request.value);

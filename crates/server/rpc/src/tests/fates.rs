@@ -185,21 +185,31 @@ async fn a_stop_ends_keepalive_streams_with_a_status_after_any_number_of_renewal
     stopped.await.unwrap();
 }
 
-#[tokio::test]
-async fn only_a_write_that_found_no_leader_is_passed_on_and_only_once() {
-    let harness = Harness::start(config());
-    let client = harness.client().await;
-    let attempt = async |key, agent| {
-        let (mut send, response) = client.open(PUT, &[("user-agent", agent)]).await;
-        send.send_data(framed(&put(key, 1).encode_to_vec()), true).unwrap();
-        let response = soon(response).await.map_err(|reset| reset.reason());
-        response.map(|response| super::client::outcome(response.headers()).1)
+/// etcd's Go client repeats every call after these two codes, at its next endpoint.
+#[test]
+fn only_a_write_without_effect_gets_a_code_after_which_it_is_repeated() {
+    let is_repeated = |error: Error| {
+        matches!(Reason::from(error).status().code, serve::Code::DeadlineExceeded | serve::Code::Canceled)
     };
-    let timed_out = Ok("context deadline exceeded".to_owned());
-    assert_eq!(attempt("unproposed", "tonic/0.14").await, timed_out);
-    assert_eq!(attempt("unproposed", "grpc-go/1.75.0").await, Err(Some(h2::Reason::REFUSED_STREAM)));
-    assert_eq!(attempt("unproposed", "grpc-go/1.75.0").await, timed_out);
-    assert_eq!(attempt("in doubt", "grpc-go/1.75.0").await, Ok("etcdserver: request timed out".to_owned()));
+    assert!(Error::Unproposed.has_no_effect() && is_repeated(Error::Unproposed));
+    for error in [
+        Error::Timeout,
+        Error::TimeoutLeaderFailure,
+        Error::TimeoutConnectionLost,
+        Error::Stopped,
+        Error::AppliedButRowsGone,
+        Error::AppliedButSortTooLarge,
+    ] {
+        assert!(!is_repeated(error.clone()), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_write_that_found_no_leader_gets_the_error_of_etcd() {
+    let harness = Harness::start(config());
+    let request = framed(&put("unproposed", 1).encode_to_vec());
+    let reply = harness.client().await.call(PUT, &[("user-agent", "grpc-go/1.75.0")], request).await;
+    assert_eq!(reply.outcome, (4, "context deadline exceeded".into()));
 }
 
 #[tokio::test]
