@@ -29,7 +29,7 @@ pub enum FaultKind {
     Loss,
     /// Appends to one member are delayed for a while; other messages are not.
     StuckAppends,
-    /// A disk finishes no operation for a while.
+    /// The disk of the log, of the database, or of both finishes no operation for a while.
     DiskStall,
     /// One of the next writes fails.
     WriteFails,

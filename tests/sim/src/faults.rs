@@ -1,5 +1,6 @@
 //! Chooses faults and applies them, determined by the seed.
 
+use node::stepping::Part;
 use vfs::{CrashPlan, Fault};
 
 use crate::{
@@ -71,8 +72,15 @@ impl World {
                 self.machines[machine_index].paused_until = until;
             }
             FaultKind::DiskStall => {
-                let until = self.now + self.chance.around(3 * SECOND);
-                self.machines[machine_index].stalled_until = until;
+                // The log and the database may be on different disks. A stall of the database takes longer to show.
+                let (parts, lasts): (&[Part], _) = match self.chance.below(4) {
+                    0 => (&[Part::Log], 3 * SECOND),
+                    1 => (&[Part::Backend, Part::Side], 10 * SECOND),
+                    _ => (&[Part::Log, Part::Segments, Part::Side, Part::Backend], 3 * SECOND),
+                };
+                let machine = &mut self.machines[machine_index];
+                (machine.stalled_parts, machine.stalled_until) =
+                    (parts, self.now + self.chance.around(lasts));
             }
             FaultKind::SlowDisk => {
                 let until = self.now + self.chance.around(10 * SECOND);

@@ -66,6 +66,8 @@ pub(crate) struct Machine {
     pub(crate) down_until: u64,
     /// The time until which its disk finishes no operation.
     pub(crate) stalled_until: u64,
+    /// The workers that this stall holds up.
+    pub(crate) stalled_parts: &'static [Part],
     /// How long each operation of its disk takes, and until when.
     pub(crate) slow_disk: (u64, u64),
     /// See [`Options::mixed`].
@@ -206,6 +208,7 @@ impl Machine {
             paused_until: 0,
             down_until: 0,
             stalled_until: 0,
+            stalled_parts: &[],
             slow_disk: (0, 0),
             mixed: options.mixed,
             leaving: false,
@@ -254,6 +257,7 @@ impl Machine {
             let mut random = Random::stream(seed, "memory");
             config.log_queue_bytes_max = *random.pick(&[300, 3_000, 30_000]);
             config.work_limits.sorted_bytes = *random.pick(&[500, 5_000, 50_000]);
+            config.unflushed_bytes_max = *Random::stream(seed, "unflushed").pick(&[2_000, 20_000, 1 << 20]);
             // The entries that follow a database must fit, or its receiver never catches up.
             config.memory = MemoryShares {
                 sending_log: config.memory.sending_log,

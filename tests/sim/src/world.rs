@@ -290,7 +290,7 @@ impl World {
     pub(crate) fn touch(&mut self, machine_index: usize) {
         let machine = &mut self.machines[machine_index];
         let paused = machine.paused_until;
-        let stalled = machine.stalled_until;
+        let (stalled_parts, stalled_until) = (machine.stalled_parts, machine.stalled_until);
         let slow = if self.now < machine.slow_disk.1 { machine.slow_disk.0 } else { 0 };
         let due = match &machine.life {
             None => return,
@@ -315,6 +315,7 @@ impl World {
                 let usual = self.options.disk_delay;
                 let takes =
                     self.disk_time.between(usual / 4, usual).max(if part == Part::Reader { 0 } else { slow });
+                let stalled = if stalled_parts.contains(&part) { stalled_until } else { 0 };
                 let done = (self.now.max(stalled) + takes).max(paused);
                 self.heap.plan(done, Event::Work { machine_index, life: life.number, part });
             }
@@ -354,7 +355,7 @@ impl World {
         }
         let machine = &mut self.machines[machine_index];
         let Some(life) = machine.life.as_mut().filter(|life| life.number == number) else { return };
-        if stalled > now && part != Part::Reader {
+        if stalled > now && machine.stalled_parts.contains(&part) {
             return self.heap.plan(stalled, Event::Work { machine_index, life: number, part });
         }
         let waits = life.stepped.work(part, machine.filled);

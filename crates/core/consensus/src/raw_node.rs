@@ -329,6 +329,13 @@ impl<S: LogStore> RawNode<S> {
         self.raft.core.tracker().progress.values().map(|member| member.matched).min()
     }
 
+    /// The size of the entries that this leader has accepted, and not applied yet; 0 unless this node leads. It may be too
+    /// low at the beginning of a term, but is never too high.
+    pub fn unapplied_bytes(&self) -> u64 {
+        let Role::Leader(leader) = &self.raft.role else { return 0 };
+        leader.uncommitted_bytes
+    }
+
     /// The state of the node and, on a leader, of all members.
     pub fn status(&self) -> Status {
         let leads = matches!(self.raft.role, Role::Leader(_));

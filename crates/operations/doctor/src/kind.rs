@@ -70,7 +70,7 @@ table! {
     LimitNear "limit-near" Alerts "a prefix or a user is at 80 % of its limit";
     LimitUnenforced "limit-unenforced" Alerts "a member does not know limits, or a limit cannot be read";
     DiskFilling "disk-filling" Alerts "a disk has less free space than the database's size and 128 MiB";
-    DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout";
+    DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout, or [the database's disk hangs](failover.md#a-slow-disk)";
     DiskSlow "disk-slow" AlertsIfFailure "the p99 of log syncs is above 10 ms (failure: 25), or that of commits above 25 ms (250)";
     Descriptors "descriptors" Alerts "80 % of the file descriptors are in use";
     Clock "clock" AlertsIfLasting "a member's clock is more than 30 seconds from those of all its peers";

@@ -95,8 +95,8 @@ pub struct Config {
     pub request_bytes_max: usize,
     /// Bytes of proposals that may wait for the log. A stalled disk must not fill the memory.
     pub log_queue_bytes_max: u64,
-    /// Bytes of puts that may wait in memory for the backend. If it is far slower than the log, further writes wait
-    /// before they are proposed.
+    /// Bytes of puts that may wait in memory for the backend, on a leader with the entries that are not applied yet.
+    /// Further writes wait before they are proposed, and a follower takes no more entries.
     pub unflushed_bytes_max: u64,
     /// Bytes of events that may wait for all watch streams together.
     pub watch_queue_bytes_max: usize,

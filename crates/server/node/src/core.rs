@@ -23,6 +23,7 @@ mod catching_up;
 mod change_queue;
 mod compaction;
 mod contact;
+mod database_stall;
 mod defragment;
 mod deletions;
 mod figures;
@@ -496,6 +497,6 @@ impl Core {
             self.state.applied(),
         );
         summary.set_auth_enabled(self.state.auth().is_enabled());
-        summary.set_disk_stalled(stall::disk_stalled(&self.journal, &self.local));
+        summary.set_disk_stalled(self.disk_stalled());
     }
 }

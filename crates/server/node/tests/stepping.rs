@@ -13,6 +13,7 @@ mod persistence;
 mod preference;
 mod quotas;
 mod reads;
+mod slow_database;
 
 use std::{
     future::Future,
@@ -24,7 +25,7 @@ use std::{
 
 use consensus::{Message, MessageKind};
 use node::{
-    Caller, Config, PeerAddress, PeerInput, Peers, Port, SnapshotImage,
+    Caller, Config, PeerAddress, PeerInput, Peers, Port, SnapshotImage, Standing,
     stepping::{ManualClock, Part, Stepped},
 };
 use proto::etcdserverpb::{LeaseGrantRequest, LeaseKeepAliveRequest};
@@ -33,7 +34,10 @@ use vfs::SimDisk;
 
 /// Records the messages of the member, and their receivers.
 #[derive(Clone, Default)]
-struct FakePeers(Arc<Mutex<(Vec<Message>, Vec<PeerAddress>)>>, Option<Instant>, Delay);
+struct FakePeers(Arc<Mutex<(Vec<Message>, Vec<PeerAddress>)>>, Option<Instant>, Delay, SharedStanding);
+
+/// The standing of all other members.
+type SharedStanding = Arc<Mutex<Option<Standing>>>;
 
 /// A clock, and the time to set it to when the next messages are sent.
 type Delay = Arc<Mutex<Option<(ManualClock, Moment)>>>;
@@ -60,6 +64,10 @@ impl Peers for FakePeers {
 
     fn fails_over(&self, _: MemberId) -> bool {
         self.1.is_some()
+    }
+
+    fn standing(&self, _: MemberId) -> Option<Standing> {
+        *self.3.lock().unwrap()
     }
 }
 

@@ -13,11 +13,17 @@ import (
 //go:embed testdata/shim.c
 var shimSource []byte
 
-// disk controls the faults of the disk that contains a member's log.
+// disk controls the faults of the disk that contains a member's log or database.
 type disk struct {
 	t     *testing.T
 	fault string
 }
+
+// The directories that a disk may contain.
+const (
+	logFiles      = "/member/wal/"
+	databaseFiles = "/member/snap/"
+)
 
 // The possible states of a disk.
 const (
@@ -40,8 +46,9 @@ func (d disk) does(what string) {
 	}
 }
 
-// disks returns n working disks, and for each a [harness.Placement] that makes a member use it.
-func disks(t *testing.T, n int) ([]disk, []harness.Placement) {
+// disks returns n working disks for these files, and for each a [harness.Placement] that makes a member use it, with
+// the variables in settings.
+func disks(t *testing.T, n int, files string, settings ...string) ([]disk, []harness.Placement) {
 	t.Helper()
 	dir := t.TempDir()
 	shim := filepath.Join(dir, "shim.so")
@@ -56,7 +63,7 @@ func disks(t *testing.T, n int) ([]disk, []harness.Placement) {
 		d := disk{t: t, fault: filepath.Join(dir, "fault."+string(rune('0'+i)))}
 		d.does(works)
 		all = append(all, d)
-		placements = append(placements, harness.Placement{Command: []string{env, "LD_PRELOAD=" + shim, "DISK_FAULT=" + d.fault}})
+		placements = append(placements, harness.Placement{Command: append([]string{env, "LD_PRELOAD=" + shim, "DISK_FAULT=" + d.fault, "DISK_FILES=" + files}, settings...)})
 	}
 	return all, placements
 }

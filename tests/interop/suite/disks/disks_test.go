@@ -2,6 +2,7 @@ package disks
 
 import (
 	"bytes"
+	"fmt"
 	"net/http"
 	"os"
 	"strings"
@@ -36,13 +37,13 @@ type trial struct {
 	disks []disk
 }
 
-func begin(t *testing.T) *trial {
+func begin(t *testing.T, files string, settings ...string) *trial {
 	t.Helper()
 	target := harness.MustTarget(t)
 	if !target.IsMainstay() {
 		t.Skip("upstream's binaries use no libc: there is no place for a disk of ours")
 	}
-	all, placements := disks(t, members)
+	all, placements := disks(t, members, files, settings...)
 	c := harness.StartPlacedCluster(t, nil, placements, target, target, target)
 	return &trial{c, history.Record(t, c, history.Load{Clients: 2, Pause: 10 * time.Millisecond, Seed: 1}), all}
 }
@@ -105,7 +106,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 
 // TestStalledLeader stalls the disk of the leader for several election timeouts.
 func TestStalledLeader(t *testing.T) {
-	x := begin(t)
+	x := begin(t, logFiles)
 	leader, others := x.leader(t)
 	var apis []*harness.Client
 	for _, s := range x.Members {
@@ -118,7 +119,7 @@ func TestStalledLeader(t *testing.T) {
 	x.logged(t, leader, "the leader transfers leadership: its disk is stalled")
 	eventually(t, "a reason why it is not ready", func() bool {
 		status, text := harness.Fetch(t, "http://"+x.Members[leader].MetricsAddr+"/readyz")
-		return status == http.StatusServiceUnavailable && strings.Contains(text, "the disk has not finished a write of the log")
+		return status == http.StatusServiceUnavailable && strings.Contains(text, "the disk has not finished a write")
 	})
 	for time.Since(began) < stallTime {
 		kept.renew(t, apis[others[0]])
@@ -140,10 +141,46 @@ func TestStalledLeader(t *testing.T) {
 	x.end(t)
 }
 
+// TestStalledDatabase stalls only the database of the leader, and writes more than its memory limit through a follower.
+func TestStalledDatabase(t *testing.T) {
+	const limitMiB = 128
+	x := begin(t, databaseFiles, fmt.Sprint("MAINSTAY_MEMORY_LIMIT_MIB=", limitMiB))
+	leader, others := x.leader(t)
+	stalled, api := x.Members[leader], x.Members[others[0]].Client(t)
+	before, _ := stalled.Memory()
+	x.disks[leader].does(stalls)
+	large := &pb.PutRequest{Key: []byte("large"), Value: make([]byte, 1<<20)}
+	for range limitMiB {
+		// A put may time out while it waits for the hand-over.
+		eventually(t, "a large put", func() bool {
+			_, err := api.KV.Put(harness.Context(t, serveWait), large)
+			return err == nil
+		})
+	}
+	if _, peak := stalled.Memory(); peak-before > limitMiB {
+		t.Fatalf("the member has grown from %d to %d MiB", before, peak)
+	}
+	x.logged(t, leader, "the leader transfers leadership: its disk is stalled")
+	for path, want := range map[string]string{"/readyz": "the disk has not finished a write", "/health": "DISK STALLED"} {
+		if status, text := harness.Fetch(t, "http://"+stalled.MetricsAddr+path); status != http.StatusServiceUnavailable || !strings.Contains(text, want) {
+			t.Errorf("%s: %d %s", path, status, text)
+		}
+	}
+	for path, want := range map[string]string{"/mainstay/findings": `"disk-stalled"`, "/mainstay/events": `"kind":"slow-disk"`} {
+		eventually(t, want, func() bool {
+			_, text := harness.Fetch(t, "http://"+stalled.Addr+path)
+			return strings.Contains(text, want)
+		})
+	}
+	x.disks[leader].does(works)
+	x.serves(t, healWait, leader)
+	x.end(t)
+}
+
 // TestFailedSync makes a sync fail on the leader, and then on a follower. The member must exit
 // immediately, and rejoin when its disk works again.
 func TestFailedSync(t *testing.T) {
-	x := begin(t)
+	x := begin(t, logFiles)
 	for _, who := range []string{"leader", "follower"} {
 		leader, others := x.leader(t)
 		victim, rest := leader, others

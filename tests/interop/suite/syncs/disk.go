@@ -5,6 +5,7 @@ package syncs
 import (
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,12 +29,36 @@ type Disk struct {
 	ReservesNothing bool
 
 	// delay is added to each sync, in nanoseconds.
-	delay   atomic.Int64
+	delay atomic.Int64
+	// databaseDelay is added to each sync of the database, and logDelay to each of the write-ahead log.
+	databaseDelay, logDelay atomic.Int64
+
 	delayed atomic.Int64
 }
 
 // AddDelay changes the delay of all syncs, including those that are waiting.
 func (d *Disk) AddDelay(change time.Duration) { d.delay.Add(int64(change)) }
+
+// AddDatabaseDelay is like [Disk.AddDelay] for a disk that has only the directory member/snap.
+func (d *Disk) AddDatabaseDelay(change time.Duration) { d.databaseDelay.Add(int64(change)) }
+
+// AddLogDelay is like [Disk.AddDelay] for a disk that has only the directory member/wal.
+func (d *Disk) AddLogDelay(change time.Duration) { d.logDelay.Add(int64(change)) }
+
+// delayOf returns the current delay of a sync.
+func (d *Disk) delayOf(call *notification) time.Duration {
+	delay, database, log := d.delay.Load(), d.databaseDelay.Load(), d.logDelay.Load()
+	if database != 0 || log != 0 {
+		// This fails only if the member has exited.
+		path, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", call.pid, call.args[0]))
+		if strings.Contains(path, "/member/snap") {
+			delay += database
+		} else if strings.Contains(path, "/member/wal") {
+			delay += log
+		}
+	}
+	return time.Duration(delay)
+}
 
 // Delayed counts the syncs that were delayed.
 func (d *Disk) Delayed() int64 { return d.delayed.Load() }
@@ -43,7 +68,8 @@ type (
 	notification struct {
 		id         uint64
 		pid, flags uint32
-		call       [64]byte
+		_          [16]byte
+		args       [6]uint64
 	}
 	response struct {
 		id    uint64
@@ -117,22 +143,22 @@ func (d *Disk) serve(listener uintptr, answerFlags uint32) {
 				_, _, errno = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&answer)))
 			}
 		}
-		if d.delay.Load() == 0 {
+		if d.delayOf(&call) == 0 {
 			proceed()
 			continue
 		}
 		d.delayed.Add(1)
 		waiting.Go(func() {
-			d.wait(ended)
+			d.wait(&call, ended)
 			proceed()
 		})
 	}
 }
 
 // wait returns when the current delay has passed, or the member has exited.
-func (d *Disk) wait(ended <-chan struct{}) {
+func (d *Disk) wait(call *notification, ended <-chan struct{}) {
 	for begun := time.Now(); ; {
-		left := time.Duration(d.delay.Load()) - time.Since(begun)
+		left := d.delayOf(call) - time.Since(begun)
 		if left <= 0 {
 			return
 		}

@@ -43,7 +43,7 @@ func drawFault(random *rand.Rand, size int) fault {
 		}
 		return f
 	}
-	kind := pick(random, "stall", "stall", "slow", "crawl", "pause", "pause", "kill", "kill")
+	kind := pick(random, "stall", "stall", "slow", "crawl", "logstall", "dbstall", "dbcrawl", "pause", "pause", "kill", "kill")
 	return fault{kind: kind, who: roles[:1+random.IntN(size)]}
 }
 

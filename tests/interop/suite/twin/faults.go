@@ -3,6 +3,7 @@ package twin
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -69,6 +70,10 @@ func (c *cluster) change(kind string, m *member, farEnds []int, by int) error {
 	switch kind {
 	case "stall", "slow", "crawl":
 		m.disk.AddDelay(time.Duration(by) * syncDelays[kind])
+	case "logstall":
+		m.disk.AddLogDelay(time.Duration(by) * syncDelays["stall"])
+	case "dbstall", "dbcrawl":
+		m.disk.AddDatabaseDelay(time.Duration(by) * syncDelays[strings.TrimPrefix(kind, "db")])
 	case "pause":
 		return c.changeProcess(m, 0, by)
 	case "kill":

@@ -14,6 +14,8 @@ const Syntax = `A schedule is a number of members, optionally the word tls, and 
 A fault is KIND:ROLES[/OTHERS]@START+SECONDS, and ends for its roles half a second apart.
 The roles L and F1 to F4 are assigned before the first fault. OTHERS may include C, the clients.
   stall, slow, crawl   syncs hang, take 0.3 s, take 1.5 s
+  logstall             only the syncs of the log hang
+  dbstall, dbcrawl     only those of the database hang, take 1.5 s
   pause, kill          SIGSTOP and SIGCONT; SIGKILL and a restart
   cut, mute, deaf      the links to OTHERS (default: the other members) are silent: both ways, outwards, inwards
   reset, lag           their connections are reset; their bytes are 0.4 s late
@@ -31,7 +33,7 @@ const (
 
 var (
 	roleNames   = []string{"L", "F1", "F2", "F3", "F4", "C"}
-	memberKinds = []string{"stall", "slow", "crawl", "pause", "kill"}
+	memberKinds = []string{"stall", "slow", "crawl", "logstall", "dbstall", "dbcrawl", "pause", "kill"}
 	linkKinds   = []string{"cut", "mute", "deaf", "reset", "lag"}
 	faultText   = regexp.MustCompile(`^(\w+):([\w,]+)(?:/([\w,]+))?@(\d{1,3})\+(\d{1,3})$`)
 )

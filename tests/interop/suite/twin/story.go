@@ -22,7 +22,8 @@ type Cause struct {
 }
 
 // causeKinds are the right causes for each fault that is not one of links.
-var causeKinds = map[string]string{"stall": "disk", "slow": "disk", "crawl": "disk", "pause": "paused", "kill": "crashed", "replace": "removed"}
+var causeKinds = map[string]string{"stall": "disk", "slow": "disk", "crawl": "disk", "logstall": "disk", "dbstall": "disk", "dbcrawl": "disk",
+	"pause": "paused", "kill": "crashed", "replace": "removed"}
 
 // roleIDs returns the roles of the members by their ids, which a replacement changes.
 func roleIDs(byRole []*member) (map[string]string, error) {

@@ -72,7 +72,7 @@ func (o Outcome) referenceElects() bool {
 func (s Schedule) hangs(r role, second float64) bool {
 	return s.has(func(f fault) bool {
 		n := slices.Index(f.who, r)
-		return f.kind == "stall" && n >= 0 && float64(f.at) <= second && second <= f.end(n)
+		return strings.HasSuffix(f.kind, "stall") && n >= 0 && float64(f.at) <= second && second <= f.end(n)
 	})
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Leader {
     /// index is applied.
     pending_conf_index: u64,
     /// Payload size of proposed entries that are not applied. It may be too low, but never too high.
-    uncommitted_bytes: u64,
+    pub(crate) uncommitted_bytes: u64,
     /// Ticks since the last heartbeat.
     heartbeat_elapsed: u32,
     /// Reads that wait for the confirmation of a quorum.

@@ -49,7 +49,7 @@ pub(crate) enum Observation {
     Refused(MemberId),
     /// Whether messages reach a member.
     Connected(MemberId, bool),
-    /// A write of the log has taken this long, or is still waiting after this time.
+    /// A write of the log has taken this long, or that or a commit of the database is still waiting after this time.
     Write(Duration),
     /// The member's outage has changed.
     Outage(Option<Outage>),

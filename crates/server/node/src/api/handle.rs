@@ -122,7 +122,7 @@ impl Summary {
         self.auth_enabled.load(Ordering::Relaxed)
     }
 
-    /// How long the current log write has been pending, if that is longer than an election timeout.
+    /// How long a write of the log or a commit of the database has been pending, if its disk counts as stalled.
     pub fn disk_stalled(&self) -> Option<Duration> {
         let millis = self.disk_stalled.load(Ordering::Relaxed);
         (millis > 0).then(|| Duration::from_millis(millis))

@@ -8,7 +8,7 @@ pub enum Outage {
     /// It has had no leader for longer than an election takes.
     #[error("it has no leader")]
     NoLeader,
-    /// A log write has been pending for longer than an election takes. The member still serves what it can from memory.
+    /// The disk of its log or of its database finishes no write. The member still serves what it can from memory.
     #[error("its disk is stalled")]
     StalledDisk,
 }

@@ -125,6 +125,7 @@ impl Core {
                 unexpected = position + self.state.prefetch(&entries[position..]);
             }
             let (mark, since) = self.apply_queue.begun.take().unwrap_or_else(|| (self.state.mark(), begun));
+            let put_before = self.state.counts().put_bytes;
             match self.state.apply_part(entry, |request_id| self.proposals.is_awaited(request_id)) {
                 Ok(None) => {
                     self.apply_queue.begun = Some((mark, since));
@@ -171,7 +172,9 @@ impl Core {
                     let takes_long = took > expected || applied.changes.len() > 1 || applied.effect.is_some();
                     self.finish_applied(applied);
                     begun = if takes_long { self.local.clock.now() } else { ended };
-                    if is_large && deletions::is_backlogged(&self.state, self.local.config.memory.deletions) {
+                    // The leader has counted only the entry's own size, which leaves out values kept with `ignore_value`.
+                    let keeps_values = self.state.counts().put_bytes - put_before > entry.data.len() as u64;
+                    if (is_large || keeps_values) && self.is_backend_behind() {
                         self.apply_queue.awaits_backend = true;
                         break;
                     }
@@ -205,6 +208,12 @@ impl Core {
         if self.stopping.is_none() && !self.state.is_mid_entry() {
             self.persist.seal_for_snapshot(&mut self.state, &mut self.journal, &self.local);
         }
+    }
+
+    /// Whether entries that need much more memory than their size must wait for the backend.
+    pub(super) fn is_backend_behind(&self) -> bool {
+        deletions::is_backlogged(&self.state, self.local.config.memory.deletions)
+            || self.persist.is_over_budget(0, &self.state, &self.local)
     }
 
     /// Records changes for watchers, carries out the entry's effect, and answers the client.

@@ -26,7 +26,7 @@ pub(super) struct ApplyQueue {
     /// If an entry is partly applied: the position of its first write, and when it began. The entry is in the first
     /// element of `works`.
     pub(super) begun: Option<(Mark, Moment)>,
-    /// Whether entries wait until the backend has committed a large deletion.
+    /// Whether entries wait until the backend has committed a large deletion, or many kept values.
     pub(super) awaits_backend: bool,
     calls: Vec<WaitingCall>,
     /// The writes of each applied entry, by index, for a simulator that compares members; `None` in a server.

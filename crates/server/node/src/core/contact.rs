@@ -52,6 +52,14 @@ impl<'a> Contact<'a> {
         self.peers.standing(id).is_none_or(|standing| standing.is_fit)
     }
 
+    /// Whether the other voters that are connected and fit form a quorum.
+    pub(super) fn others_are_fit_quorum(self) -> bool {
+        let voters = || self.cluster.voters().map(|member| member.id);
+        let is_fit_other =
+            |id: &MemberId| *id != self.local.member_id && self.is_connected(*id) && self.is_fit(*id);
+        voters().filter(is_fit_other).count() > voters().count() / 2
+    }
+
     /// Whether messages reach that member now.
     pub(super) fn is_connected(self, id: MemberId) -> bool {
         self.peers.active_since(id).is_some()

@@ -1,8 +1,8 @@
-//! Proposals that followers forward to a member that cannot accept them: it is transferring leadership, or
-//! has stepped down and does not know the new leader yet.
+//! Proposals that followers forward to a member that cannot accept them: it is transferring leadership, has
+//! stepped down and does not know the new leader yet, or waits for its database.
 //!
 //! Raft would drop such a proposal, and the follower's client would get a timeout. So this member keeps it
-//! until there is a leader, and then forwards it to that leader. No proposal is forwarded twice. Raft then
+//! until it can accept it, or forward it to a new leader. No proposal is forwarded twice. Raft then
 //! drops proposals that are bound to an earlier term, because their senders propose them again.
 
 use std::{collections::VecDeque, time::Duration};
@@ -10,8 +10,12 @@ use std::{collections::VecDeque, time::Duration};
 use consensus::Message;
 use types::Moment;
 
-/// Maximum size of the kept proposals; further proposals are dropped, as raft would do.
-const HELD_BYTES_MAX: usize = 64 << 20;
+use super::local::Local;
+
+/// The kept proposals may have half the size of the writes that wait for the database, within these bounds. Further
+/// proposals are dropped, as raft would do.
+const HELD_BYTES_MIN: u64 = 8 << 20;
+const HELD_BYTES_MAX: u64 = 64 << 20;
 /// Estimated memory of a message besides its data.
 const MESSAGE_COST: usize = 256;
 
@@ -28,11 +32,11 @@ impl Forwarded {
         self.held.is_empty()
     }
 
-    pub(super) fn push(&mut self, now: Moment, message: Message) {
-        let bytes = cost(&message);
-        if self.bytes + bytes <= HELD_BYTES_MAX {
-            self.bytes += bytes;
-            self.held.push_back((now, message));
+    pub(super) fn push(&mut self, message: Message, local: &Local) {
+        let bytes_max = (local.config.unflushed_bytes_max / 2).clamp(HELD_BYTES_MIN, HELD_BYTES_MAX);
+        if (self.bytes as u64) < bytes_max {
+            self.bytes += cost(&message);
+            self.held.push_back((local.now, message));
         }
     }
 

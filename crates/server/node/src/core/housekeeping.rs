@@ -6,8 +6,7 @@ use telemetry::log;
 use types::mutant::{self, Mutant};
 
 use super::{
-    Core, Stop, contact::Contact, leases, membership, meters, observations, raft::leads, ranking, stall,
-    versions,
+    Core, Stop, contact::Contact, leases, membership, meters, observations, raft::leads, ranking, versions,
 };
 use crate::{
     api::{Error, events::Observation},
@@ -28,6 +27,7 @@ impl Core {
                 self.limits.catching_up.tick(is_in_touch, self.state.applied(), &self.local);
             }
             self.proposals.repeat_undelivered(self.state.applied());
+            self.leadership.database_stall.tick(self.persist.running_commit(), &mut self.raft, contact);
             self.announce_standing();
             self.leadership.yield_to_better(&mut self.raft, &self.state, contact);
         }
@@ -59,7 +59,8 @@ impl Core {
             && (self.contact().reaches_quorum() || mutant::is_on(Mutant::HandOverToCutOff))
             && !self.persist.installation.is_running()
             && self.persist.gauge().level() == Level::Ample
-            && stall::disk_stalled(&self.journal, &self.local).is_none();
+            && !self.leadership.database_stall.is_slow()
+            && self.disk_stalled().is_none();
         ranking::announce(is_fit, self.contact());
     }
 
@@ -68,12 +69,14 @@ impl Core {
         let unidentified = self.identities.expire(self.local.now);
         self.refuse_unidentified(unidentified);
         let local = &self.local;
-        let outbox = &mut self.outbox;
         let contact = Contact::new(local, &self.state, &*self.peers);
         observations::observe_members(contact);
-        if let Some(stalled) = stall::disk_stalled(&self.journal, local) {
-            observations::observe(Observation::Write(stalled), local);
+        let database = &self.leadership.database_stall;
+        let holds_up_writes = database.is_slow() && self.persist.is_over_budget(0, &self.state, local);
+        if let Some(waited) = self.disk_stalled().or(holds_up_writes.then(|| database.age())) {
+            observations::observe(Observation::Write(waited), local);
         }
+        let outbox = &mut self.outbox;
         if self.leadership.outage.is_some() {
             observations::observe(Observation::StillOut, local);
         }

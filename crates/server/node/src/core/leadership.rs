@@ -8,6 +8,7 @@ use types::{MemberId, Moment};
 use super::{
     Raft,
     contact::Contact,
+    database_stall::DatabaseStall,
     first_election::FirstElection,
     local::Local,
     observations::Hearing,
@@ -32,6 +33,7 @@ pub(super) struct Leadership {
     pub(super) hearing: Hearing,
     succession: Succession,
     stall: Stall,
+    pub(super) database_stall: DatabaseStall,
     pub(super) transfers: Transfers,
     pub(super) preference: Preference,
     /// Until then, the lack of a leader is taken to be part of a hand-over.
@@ -49,6 +51,7 @@ impl Leadership {
             hearing: Hearing::default(),
             succession: Succession::default(),
             stall: Stall::default(),
+            database_stall: DatabaseStall::default(),
             transfers: Transfers::default(),
             preference: Preference::default(),
             hand_over_ends: None,
@@ -74,7 +77,7 @@ impl Leadership {
             }
             raft.tick();
         }
-        let may_lead = stall::disk_stalled(journal, contact.local).is_none();
+        let may_lead = stall::log_stalled(journal, contact.local).is_none();
         self.succession.look(raft, &mut self.silence, may_lead, contact);
         self.first_election.hasten(raft, contact);
         ticks > 0

@@ -12,7 +12,7 @@ use super::{Core, local::Local, observations, stall};
 use crate::api::{Error, MaybeCaller, Outage, events::Observation};
 
 /// Machine load alone can delay a member for this long, regardless of its election timeout.
-const TIMEOUT_MIN: Duration = Duration::from_secs(2);
+pub(super) const TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
 /// How long a member may lack a leader or its disk before it reports that. This is long enough for a leader without a quorum to step down,
 /// and for an election to begin.
@@ -21,6 +21,11 @@ fn timeout(local: &Local) -> Duration {
 }
 
 impl Core {
+    /// How long the log or the database has waited for its disk, if that counts as stalled.
+    pub(super) fn disk_stalled(&self) -> Option<Duration> {
+        stall::log_stalled(&self.journal, &self.local).max(self.leadership.database_stall.stalled())
+    }
+
     /// Whether this caller is refused what needs a leader.
     pub(super) fn fails_fast(&self, caller: &MaybeCaller) -> bool {
         self.leadership.outage == Some(Outage::NoLeader)
@@ -36,8 +41,7 @@ impl Core {
         let outage = if self.raft.leader() == 0 && self.leadership.silence.duration(now) >= timeout() {
             Some(Outage::NoLeader)
         } else {
-            let stalled = stall::disk_stalled(&self.journal, &self.local);
-            stalled.filter(|stalled| *stalled >= timeout()).map(|_| Outage::StalledDisk)
+            self.disk_stalled().filter(|stalled| *stalled >= timeout()).map(|_| Outage::StalledDisk)
         };
         if outage != self.leadership.outage {
             self.leadership.outage = outage;

@@ -43,6 +43,8 @@ const BATCH_BYTES: u64 = 2 << 20;
 const BATCH_BYTES_PER_WRITE: u64 = 200;
 /// A generous estimate of how many bytes the file grows for each byte of a batch's keys and values.
 const GROWTH_PER_BYTE: u64 = 4;
+/// What an operation costs in a commit besides its data, in bytes: its share of the pages that are rewritten.
+const COMMIT_BYTES_PER_WRITE: u64 = 256;
 /// How long a sealed batch waits for an append while writes go on, which saves a sync of the log.
 const APPEND_WAIT_MAX: Duration = Duration::from_millis(100);
 /// How long the stopping core waits for the log or backend thread before it checks again.
@@ -68,8 +70,8 @@ pub(super) struct Persist {
     /// A sealed batch. It waits until its commit index is durable in the WAL, and the previous batch is
     /// committed.
     waiting: Option<Batch>,
-    /// The batch that the backend thread is writing, and the running total of bytes put at the end of that batch.
-    running: Option<(SnapshotBase, u64)>,
+    /// The batch that the backend thread is writing.
+    running: Option<Running>,
     /// The changes that no batch has yet.
     unsealed: Option<Unsealed>,
     /// When the next batch is sealed; `None` while nothing has changed, or nothing can be sealed.
@@ -117,6 +119,24 @@ struct Batch {
     /// The batch may wait until this time for an append to the log, which would make its commit index durable without
     /// an extra sync.
     waits_until: Option<Moment>,
+}
+
+/// A batch that the backend thread has.
+#[derive(Debug)]
+struct Running {
+    base: SnapshotBase,
+    /// The running total of bytes put at the end of this batch.
+    put_bytes: u64,
+    commit: Commit,
+}
+
+/// The commit of a batch.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Commit {
+    /// The number of the batch.
+    pub(super) batch: u64,
+    /// An estimate of the bytes that it writes.
+    pub(super) bytes: u64,
 }
 
 /// A raft snapshot without its database.
@@ -194,6 +214,16 @@ impl Persist {
     /// Bytes of puts that have not reached the backend yet. `put` is the total of bytes put so far.
     pub(super) fn unflushed_bytes(&self, put: u64) -> u64 {
         put - self.put_bytes
+    }
+
+    /// Whether the puts that wait for the backend, and `more` bytes, exceed their share of the memory.
+    pub(super) fn is_over_budget(&self, more: u64, state: &State, local: &Local) -> bool {
+        self.unflushed_bytes(state.counts().put_bytes) + more > local.config.unflushed_bytes_max
+    }
+
+    /// The commit that the backend thread has not finished.
+    pub(super) fn running_commit(&self) -> Option<Commit> {
+        self.running.as_ref().map(|running| running.commit)
     }
 
     /// When [`Persist::seal_if_due`] must be called next.
@@ -382,7 +412,9 @@ impl Persist {
         };
         let Sealed { writes, batch, index, term, conf_state, membership } = sealed;
         let meta = SnapshotMeta { index, term, conf_state };
-        self.running = Some((SnapshotBase { meta, membership }, put_bytes));
+        let bytes = self.unflushed_bytes(put_bytes) + COMMIT_BYTES_PER_WRITE * writes.len() as u64;
+        let commit = Commit { batch, bytes };
+        self.running = Some(Running { base: SnapshotBase { meta, membership }, put_bytes, commit });
         if !self.lease_owners.is_empty() {
             self.thread.send(BackendJob::LeaseOwners(std::mem::take(&mut self.lease_owners)));
         }
@@ -392,11 +424,11 @@ impl Persist {
     /// The backend thread has committed its batch.
     pub(super) fn batch_committed(&mut self, committed: Snapshot, size: FileSize) {
         self.refreshed(committed, size);
-        let (running, put_bytes) = self.running.take().expect("one batch at a time");
+        let Running { base, put_bytes, .. } = self.running.take().expect("one batch at a time");
         self.gauge.flushed(put_bytes);
         self.put_bytes = put_bytes;
-        self.meta_indexes = (self.meta_indexes.1, running.meta.index);
-        self.base = running;
+        self.meta_indexes = (self.meta_indexes.1, base.meta.index);
+        self.base = base;
     }
 
     /// The backend thread has changed the file without a batch.

@@ -249,30 +249,45 @@ impl Core {
         }
         observations::observe_message(&message, &self.local);
         let now = self.local.now;
-        let proposals = &mut self.proposals;
+        if message.kind == MessageKind::HeartbeatResp && !self.proposals.forwarded.is_empty() {
+            // Its number would close those of the kept proposals, and the follower would send them again and again.
+            message.index = 0;
+        }
         if asks_for_change(&message) {
             let committed = self.raft.basic_status().hard_state.commit;
             // If the queue is full, raft gets the message immediately.
-            if let Some(message) = proposals.changes.push_forwarded(message, committed, now) {
+            if let Some(message) = self.proposals.changes.push_forwarded(message, committed, now) {
                 self.step(message);
             }
         } else if message.kind == MessageKind::Propose
-            && !(takes_proposals(&self.raft) && proposals.forwarded.is_empty())
+            && !(self.takes_forwarded() && self.proposals.forwarded.is_empty())
         {
-            proposals.forwarded.push(now, message);
+            self.proposals.forwarded.push(message, &self.local);
         } else {
             self.step(message);
         }
     }
 
+    /// Whether writes must wait for a slow backend, as they do in etcd. The limits of their queues bound the memory.
+    fn holds_writes(&self) -> bool {
+        self.persist.is_over_budget(self.raft.unapplied_bytes(), &self.state, &self.local)
+    }
+
+    /// Whether raft may get a follower's proposal now. A member that does not lead only passes it on.
+    fn takes_forwarded(&self) -> bool {
+        takes_proposals(&self.raft) && !(leads(&self.raft) && self.holds_writes())
+    }
+
     /// Whether more entries would exceed the memory limit, while work is in progress that frees some.
     fn is_overloaded(&self) -> bool {
         let bytes = || self.raft.store().bytes() + self.journal.bytes();
-        self.local.config.memory.backlog.is_some_and(|max| bytes() > max)
-            && (self.persist.installation.is_running()
-                || self.persist.is_busy()
-                || self.state.is_mid_entry()
-                || !self.journal.is_idle())
+        let is_installing = self.persist.installation.is_running();
+        !is_installing && self.persist.is_over_budget(0, &self.state, &self.local)
+            || self.local.config.memory.backlog.is_some_and(|max| bytes() > max)
+                && (is_installing
+                    || self.persist.is_busy()
+                    || self.state.is_mid_entry()
+                    || !self.journal.is_idle())
     }
 
     /// Whether a message from another leader proves that this member has lost entries. That is the case if this member
@@ -338,19 +353,18 @@ impl Core {
         let early = mutant::is_on(Mutant::RepeatedTooEarly);
         let term = if early { self.raft.current_term() } else { self.state.term() };
         self.proposals.term_applied(term, &self.local);
-        // Behind a slow backend, writes wait as they do in etcd. The limit of their queue bounds the memory.
-        if self.persist.unflushed_bytes(self.state.counts().put_bytes)
-            <= self.local.config.unflushed_bytes_max
-        {
-            let contact = Contact::new(&self.local, &self.state, &*self.peers);
-            let handed_over = self.proposals.hand_over(&mut self.raft, contact, &mut self.outbox);
-            self.check(handed_over);
-        }
+        // Forwarded proposals that fit go first, but the member's own must get their turn too.
+        let takes_own = !self.holds_writes();
         while !self.proposals.forwarded.is_empty()
-            && takes_proposals(&self.raft)
+            && self.takes_forwarded()
             && let Some(message) = self.proposals.forwarded.pop()
         {
             self.step(message);
+        }
+        if takes_own {
+            let contact = Contact::new(&self.local, &self.state, &*self.peers);
+            let handed_over = self.proposals.hand_over(&mut self.raft, contact, &mut self.outbox);
+            self.check(handed_over);
         }
         let applied = self.state.applied();
         while takes_proposals(&self.raft)

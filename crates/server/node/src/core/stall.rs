@@ -1,4 +1,4 @@
-//! Handles a disk that does not finish its writes. The leader transfers leadership to a member whose disk
+//! Handles a disk that does not finish the writes of the log. The leader transfers leadership to a member whose disk
 //! works. A follower does not campaign, because it would not be a better leader.
 //!
 //! A slow disk alone is not a sufficient reason. An election needs syncs on a quorum of disks, and the cluster has no
@@ -43,7 +43,7 @@ pub(super) struct Stall {
 }
 
 /// How long the log has waited for the disk, once that exceeds an election timeout.
-pub(super) fn disk_stalled(journal: &Journal, local: &Local) -> Option<Duration> {
+pub(super) fn log_stalled(journal: &Journal, local: &Local) -> Option<Duration> {
     log_waits(journal, local).filter(|waits| *waits > local.config.election_timeout())
 }
 
@@ -58,7 +58,7 @@ impl Stall {
         let timeout = local.config.election_timeout();
         let Some(waits) = log_waits(journal, local).filter(|_| leads(raft)) else {
             *self = Stall::default();
-            return disk_stalled(journal, local).is_none();
+            return log_stalled(journal, local).is_none();
         };
         let commit_time = self.commit_time(raft, local.now);
         self.outvoted_since = is_outvoted(raft).then(|| self.outvoted_since.unwrap_or(local.now));

@@ -1,6 +1,6 @@
 //! Handles reports of the backend and reader threads, and runs slices of large reads between turns.
 
-use super::{Core, after_flush::AfterFlush, deletions, loans::Shortage, maintenance};
+use super::{Core, after_flush::AfterFlush, loans::Shortage, maintenance};
 use crate::api::{
     Error,
     input::{BackendDone, JobOwner, ReadDone},
@@ -95,9 +95,7 @@ impl Core {
                 self.compaction.committed(deletes, self.local.now);
                 self.compaction.flushed(batch, &self.persist, &mut self.outbox);
                 self.make_readers_yield();
-                if self.apply_queue.awaits_backend
-                    && !deletions::is_backlogged(&self.state, self.local.config.memory.deletions)
-                {
+                if self.apply_queue.awaits_backend && !self.is_backend_behind() {
                     self.apply_queue.awaits_backend = false;
                     self.apply_waiting();
                 }

@@ -19,7 +19,7 @@ fn the_first_election_may_come_before_its_timeout() {
         let wins_early = |seed| {
             let config =
                 Config { seed, election_ticks: 100, initial_election_tick_advance: advance, ..config() };
-            let peers = FakePeers(Arc::default(), Some(Instant::now()), Delay::default());
+            let peers = FakePeers(Arc::default(), Some(Instant::now()), Delay::default(), Arc::default());
             let mut world = World::with(config, peers, SimDisk::new());
             for _ in 0..100 {
                 world.settle();
@@ -64,8 +64,11 @@ fn votes_are_requested_after_the_term_is_durable() {
 /// to do until its timeout. The core used to busy-loop at that point, until its next housekeeping.
 #[test]
 fn a_stopping_leader_sleeps_until_its_timeout() {
-    let mut world =
-        World::behind(FakePeers(Arc::default(), Some(Instant::now()), Delay::default()), SimDisk::new(), 0);
+    let mut world = World::behind(
+        FakePeers(Arc::default(), Some(Instant::now()), Delay::default(), Arc::default()),
+        SimDisk::new(),
+        0,
+    );
     world.lead();
     world.wait(130);
     world.settle();

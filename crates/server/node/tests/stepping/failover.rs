@@ -34,7 +34,7 @@ impl Follower {
 
     /// Like `new`, but `position` selects which of the two other members leads.
     fn of(position: usize, announced: bool) -> Follower {
-        let peers = FakePeers(Arc::default(), announced.then(Instant::now), Delay::default());
+        let peers = FakePeers(Arc::default(), announced.then(Instant::now), Delay::default(), Arc::default());
         let mut world = World::behind(peers, SimDisk::new(), 0);
         world.settle();
         let others = world.peers.0.lock().unwrap().1.clone();

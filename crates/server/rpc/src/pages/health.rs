@@ -2,7 +2,7 @@
 
 use golang::json::quote;
 use http::{Method, StatusCode, request::Parts};
-use node::Caller;
+use node::{Caller, Outage};
 use proto::etcdserverpb::{AlarmType, RangeRequest};
 use telemetry::log::duration;
 
@@ -66,6 +66,9 @@ async fn unhealthy_because(thread: &Thread, excluded: &[String], serializable: b
     if !serializable && thread.member.summary.leader().is_none() {
         return Some("RAFT NO LEADER".into());
     }
+    if !serializable && thread.member.summary.outages().current() == Some(Outage::StalledDisk) {
+        return Some("DISK STALLED".into());
+    }
     read(thread, serializable).await.err().map(|text| format!("RANGE ERROR:{text}"))
 }
 
@@ -121,9 +124,7 @@ async fn check(thread: &Thread, name: &str) -> Result<(), String> {
         "linearizable_read" => match thread.member.summary.disk_stalled() {
             // The read may still succeed, but writes wait for this disk unless the other members form a
             // quorum without it.
-            Some(stalled) => {
-                Err(format!("the disk has not finished a write of the log for {}", duration(stalled)))
-            }
+            Some(stalled) => Err(format!("the disk has not finished a write for {}", duration(stalled))),
             None => read(thread, false).await,
         },
         "data_corruption" => {

@@ -20,7 +20,7 @@ use super::{
     member::Running,
 };
 use crate::{
-    errors::{Reason, Status},
+    errors::{Code, Reason, Status},
     forward::{AskLeader, Asked, Forward, Repeat},
 };
 
@@ -188,9 +188,8 @@ async fn a_stop_ends_keepalive_streams_with_a_status_after_any_number_of_renewal
 /// etcd's Go client repeats every call after these two codes, at its next endpoint.
 #[test]
 fn only_a_write_without_effect_gets_a_code_after_which_it_is_repeated() {
-    let is_repeated = |error: Error| {
-        matches!(Reason::from(error).status().code, serve::Code::DeadlineExceeded | serve::Code::Canceled)
-    };
+    let is_repeated =
+        |error: Error| matches!(Reason::from(error).status().code, Code::DeadlineExceeded | Code::Canceled);
     assert!(Error::Unproposed.has_no_effect() && is_repeated(Error::Unproposed));
     for error in [
         Error::Timeout,

@@ -170,7 +170,7 @@ async fn health_pages() {
 
     knobs.stalled.store(true, SeqCst);
     let (status, _, body) = get(port, "/readyz/linearizable_read").await;
-    let line = "[-]linearizable_read failed: the disk has not finished a write of the log for 1.5s\n\n";
+    let line = "[-]linearizable_read failed: the disk has not finished a write for 1.5s\n\n";
     assert_eq!((status, body.as_str()), (503, line));
     assert_eq!(get(port, "/livez").await.0, 200);
     knobs.stalled.store(false, SeqCst);

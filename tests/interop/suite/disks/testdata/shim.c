@@ -1,4 +1,4 @@
-/* Holds up or fails syncs of the write-ahead log. What DISK_FAULT names is read before each one:
+/* Holds up or fails syncs of the files whose paths contain DISK_FILES. What DISK_FAULT names is read before each one:
  * "stall" waits until it says something else, "fail" is an input/output error. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -10,14 +10,15 @@
 #include <time.h>
 #include <unistd.h>
 
-static int of_log(int fd) {
+static int on_disk(int fd) {
 	char link[64], path[4096];
 	snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
 	ssize_t n = readlink(link, path, sizeof path - 1);
 	if (n < 0)
 		return 0;
 	path[n] = 0;
-	return strstr(path, "/member/wal/") != NULL;
+	const char *files = getenv("DISK_FILES");
+	return files && strstr(path, files) != NULL;
 }
 
 static char fault(void) {
@@ -34,7 +35,7 @@ static char fault(void) {
 
 static int faulty(int fd) {
 	const struct timespec pause = {0, 5 * 1000 * 1000};
-	if (!of_log(fd))
+	if (!on_disk(fd))
 		return 0;
 	while (fault() == 's')
 		nanosleep(&pause, NULL);
