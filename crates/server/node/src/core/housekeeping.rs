@@ -26,7 +26,9 @@ impl Core {
                     self.leadership.silence.duration(now) < self.local.config.election_timeout() / 2;
                 self.limits.catching_up.tick(is_in_touch, self.state.applied(), &self.local);
             }
-            self.proposals.repeat_undelivered(self.state.applied());
+            if self.proposals.repeat_undelivered(self.state.applied()) {
+                self.membership.publisher.receipt_read();
+            }
             self.leadership.database_stall.tick(self.persist.running_commit(), &mut self.raft, contact);
             self.announce_standing();
             self.leadership.yield_to_better(&mut self.raft, &self.state, contact);

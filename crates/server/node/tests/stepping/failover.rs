@@ -423,6 +423,25 @@ fn a_write_that_has_not_reached_the_leader_is_proposed_again_after_its_receipt()
 }
 
 #[test]
+fn a_starting_member_soon_repeats_its_attributes_and_any_attempt_counts() {
+    let mut follower = Follower::new(true);
+    let last_index = follower.world.member.figures().unwrap().last_index;
+    let mut attempts = |ticks, last_index| {
+        let tick = |_| {
+            follower.receipt(0, last_index);
+            follower.sent(MessageKind::Propose)
+        };
+        (0..ticks).flat_map(tick).collect::<Vec<_>>()
+    };
+    let mut sent = attempts(10, last_index);
+    assert_eq!(sent.len(), 2);
+    assert_eq!(attempts(20, last_index + 1), [], "the leader's last entry may be one of them");
+    assert!(!follower.world.member.take_published());
+    follower.append(follower.leader, TERM, sent.remove(0).entries);
+    assert!(follower.world.member.take_published());
+}
+
+#[test]
 fn a_leader_takes_no_proposal_with_a_closed_number() {
     let mut world = World::new();
     world.lead();

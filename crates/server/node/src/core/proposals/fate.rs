@@ -61,10 +61,11 @@ impl Proposals {
     }
 
     /// Requeues the proposals that have not reached the leader. Visits all clients, so it is called only once per tick.
-    pub(in crate::core) fn repeat_undelivered(&mut self, applied: u64) {
-        if let Some(receipt) = self.receipts.take_applied(applied) {
-            self.queue_again(|term, number| receipt.covers(term, number));
-        }
+    /// Returns whether there was a receipt.
+    pub(in crate::core) fn repeat_undelivered(&mut self, applied: u64) -> bool {
+        let Some(receipt) = self.receipts.take_applied(applied) else { return false };
+        self.queue_again(|term, number| receipt.covers(term, number));
+        true
     }
 
     /// Puts lost proposals in front of the queue.
