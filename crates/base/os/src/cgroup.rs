@@ -18,18 +18,18 @@ fn lowest(groups: &str, root: &Path) -> Option<u64> {
         let mut parts = line.splitn(3, ':').skip(1);
         let controllers = parts.next()?;
         let path = parts.next()?;
-        let (root, file) = match controllers {
-            "" => (root.to_owned(), "memory.max"),
+        let (root, files): (_, &[&str]) = match controllers {
+            // Above `memory.high`, the kernel slows the process down until it hardly runs.
+            "" => (root.to_owned(), &["memory.max", "memory.high"]),
             _ if controllers.split(',').any(|name| name == "memory") => {
-                (root.join("memory"), "memory.limit_in_bytes")
+                (root.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => return None,
         };
         // In a container, the path may refer to the host's hierarchy. The root is then the container's own group.
         let around = Path::new(path.trim_start_matches('/')).ancestors();
-        around
-            .filter_map(|group| fs::read_to_string(root.join(group).join(file)).ok()?.trim().parse().ok())
-            .min()
+        let paths = around.flat_map(|group| files.iter().map(move |file| group.join(file)));
+        paths.filter_map(|path| fs::read_to_string(root.join(path)).ok()?.trim().parse().ok()).min()
     });
     limits.min().filter(|bytes| *bytes < UNLIMITED)
 }
@@ -48,10 +48,13 @@ mod tests {
         };
         write("a.slice/memory.max", "1000\n");
         write("a.slice/b.service/memory.max", "max\n");
+        write("a.slice/b.service/memory.high", "max\n");
+        write("a.slice/d.service/memory.high", "700\n");
         write("memory/c/memory.limit_in_bytes", "500\n");
         write("memory/memory.limit_in_bytes", "9223372036854771712\n");
         for (groups, bytes) in [
             ("0::/a.slice/b.service\n", Some(1000)),
+            ("0::/a.slice/d.service\n", Some(700)),
             ("0::/\n", None),
             ("5:cpu,memory:/c\n0::/a.slice\n", Some(500)),
             ("5:memory:/\n", None),
