@@ -258,14 +258,14 @@ impl Machine {
             config.log_queue_bytes_max = *random.pick(&[300, 3_000, 30_000]);
             config.work_limits.sorted_bytes = *random.pick(&[500, 5_000, 50_000]);
             config.unflushed_bytes_max = *Random::stream(seed, "unflushed").pick(&[2_000, 20_000, 1 << 20]);
-            // The entries that follow a database must fit, or its receiver never catches up.
             config.memory = MemoryShares {
-                sending_log: config.memory.sending_log,
                 // No real limit is smaller than one entry.
                 leader_log: config.memory.leader_log,
                 ..MemoryShares::of(Some(*random.pick(&[20_000, 400_000])))
             };
         }
+        // Most leaders read the entries that follow a database from their log on disk.
+        config.memory.sending_log = *Random::stream(seed, "sending").pick(&[0, 0, 2_000, 1 << 20]);
         let memory = config.memory;
         self.endpoint = Endpoint::new(self.mixed);
         let endpoint = self.endpoint.clone();

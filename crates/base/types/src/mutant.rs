@@ -129,11 +129,13 @@ pub enum Mutant {
     ExpiryAwaitsAll,
     /// A member that has no identity of its founding makes one up without asking the others.
     FoundingOfOwn,
+    /// A leader that reads its log for the receiver of a database skips the payload of one entry too many.
+    BacklogWithoutPayload,
 }
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Mutant; 58] = [
+    pub const ALL: [Mutant; 59] = [
         Mutant::AckBeforeSync,
         Mutant::IndexApart,
         Mutant::RevisionFromRows,
@@ -192,6 +194,7 @@ impl Mutant {
         Mutant::ReceiptTooEarly,
         Mutant::ExpiryAwaitsAll,
         Mutant::FoundingOfOwn,
+        Mutant::BacklogWithoutPayload,
     ];
 }
 

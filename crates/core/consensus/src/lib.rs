@@ -79,6 +79,7 @@
 //! commit index stale. Waiting reads are dropped when the leader steps down; readers retry anyway. A candidate that is
 //! removed while votes are counted does not become leader. The driver may bind proposals to a term
 //! ([`RawNode::propose_in_term`]), and apply entries before its own write has completed ([`RawNode::apply_unstable`]).
+//! It may supply a follower with entries that the store has dropped ([`RawNode::open_backlog`]).
 //! Two settings reduce the number of messages: [`Config::acknowledge_commits`] and [`Config::reader_confirms`].
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -104,7 +105,7 @@ pub use config::{Config, ReadMode};
 pub use entry_id::EntryId;
 pub use error::{Divergence, Error, StartError, StoreError};
 pub use journal::{Level, LogLine};
-pub use log::{LogStore, MemLog};
+pub use log::{BacklogStatus, LogStore, MemLog};
 pub use message::{Message, MessageKind, NO_NODE};
 pub use raft::ready::{AppendWork, ApplyWork, ReadState, Ready, SoftState};
 pub use raft::{AppendAck, ApplyAck, RoleKind};

@@ -1,6 +1,7 @@
 //! The replicated log of a node: the durable entries in the store, the remaining entries in memory, and the indexes up
 //! to which entries are committed and applied.
 
+mod backlog;
 mod mem_log;
 mod size;
 mod store;
@@ -19,6 +20,8 @@ use crate::{
     journal::{Journal, note},
 };
 
+pub(crate) use backlog::Backlog;
+pub use backlog::BacklogStatus;
 pub use mem_log::MemLog;
 pub use store::LogStore;
 

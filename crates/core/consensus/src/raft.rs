@@ -13,6 +13,8 @@ mod role;
 mod storage;
 mod vote;
 
+use std::collections::BTreeMap;
+
 use types::{
     mutant::{self, Mutant},
     raft::HardState,
@@ -52,6 +54,7 @@ impl<S: LogStore> Raft<S> {
             vote: hard_state.vote,
             log,
             tracker: tracker.emptied(),
+            backlogs: BTreeMap::new(),
             election_elapsed: 0,
             election_timeout: config.election_ticks,
             prng: Prng::new(config.seed, config.id),

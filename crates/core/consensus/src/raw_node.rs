@@ -1,6 +1,7 @@
 //! The node as its driver uses it. This module contains inputs and status; `work` hands out work to the driver and
 //! takes its completion reports.
 
+mod backlogs;
 mod work;
 
 use bytes::Bytes;

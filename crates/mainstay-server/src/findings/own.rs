@@ -37,7 +37,6 @@ pub(crate) struct Own {
     ignored: Vec<config::Ignored>,
     usages: PeerUsages,
     pub(super) next_start: NextStart,
-    sending_log_bytes: u64,
     /// Whether this member compacts when it leads.
     pub(super) compacts: bool,
 }
@@ -58,7 +57,6 @@ impl Own {
             ignored: ignored.to_vec(),
             usages,
             next_start,
-            sending_log_bytes: config.memory.sending_log,
             compacts: !matches!(config.auto_compaction, node::AutoCompaction::Off),
         }
     }
@@ -80,7 +78,7 @@ impl Own {
         let database_bytes = fs::metadata(self.snap_dir.join("db")).map_or(0, |file| file.len());
         let of_database = of_free_space(&self.snap_dir, database_bytes + LOG_BYTES);
         found.extend(of_database.or_else(|| of_free_space(&self.wal_dir, LOG_BYTES)));
-        found.extend(summary.outrun().into_iter().map(|member| of_outrun(member, self.sending_log_bytes)));
+        found.extend(summary.outrun().into_iter().map(of_outrun));
         found.extend(self.ignored.iter().map(of_ignored));
         let peers = members.iter().map(|member| MemberId(member.id)).filter(|id| *id != summary.member_id);
         found.extend(peers.filter_map(peer::clock_drift).min().and_then(of_drift));
@@ -102,17 +100,14 @@ fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
     })
 }
 
-fn of_outrun(member: MemberId, kept_bytes: u64) -> Finding {
+fn of_outrun(member: MemberId) -> Finding {
     Finding {
         kind: Kind::CatchUpLimited,
         weight: Weight::Fail,
-        what: format!(
-            "member {member} needs another database, because clients wrote more than {} MiB while it received the last one",
-            kept_bytes >> 20
-        ),
+        what: format!("member {member} needs another database, because clients write faster than it catches up"),
         at: Vec::new(),
-        why: "the leader keeps those writes in a quarter of its memory limit, and in at most 1 GiB. Until they fit, the member serves no clients and does not count for the quorum".into(),
-        next: "write less until the member has caught up, give it a faster link or disk, or raise the leader's memory limit".into(),
+        why: "the leader keeps those writes up to the size of the database or 1 GiB, in at most half of its free disk space. Until they fit, the member serves no clients and does not count for the quorum".into(),
+        next: "write less until the member has caught up, give it a faster link or disk, or free space on the leader's disk".into(),
         cure: Vec::new(),
     }
 }

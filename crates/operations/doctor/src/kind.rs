@@ -59,7 +59,7 @@ table! {
     MemberDown "member-down" AlertsIfLasting "a member does not answer, or was never started";
     LeaderDisputed "leader-disputed" AlertsIfLasting "members do not agree on the leader";
     MemberBehind "member-behind" AlertsIfLasting "a member is more than 5,000 entries behind";
-    CatchUpLimited "catch-up-limited" Alerts "a member gets one database after another, because the writes during a transfer exceed [the leader's memory for them](limits.md#memory)";
+    CatchUpLimited "catch-up-limited" Alerts "a member gets one database after another, because the writes during a transfer exceed [the log that the leader keeps for it](limits.md#catching-up)";
     WrongPeerUrl "wrong-peer-url" Alerts "the cluster lists a member at other peer URLs than it advertises";
     MemberRefused "member-refused" AlertsIfLasting "the others send a member no messages, because they do not reach it at its peer URL";
     OtherFounding "other-founding" Alerts "members have [created the cluster again](recover.md#two-clusters), and others still have the earlier one";

@@ -546,6 +546,7 @@ fn assemble(
     let snap_dir = config.snap_dir();
     let keys = cipher::keys_of(&*disk);
     let reencryptor = Reencryptor::new(&disk, snap_dir.clone(), space.gauge());
+    let reader = Reader::new(Arc::clone(&disk), config.wal_dir(), Arc::clone(&inbox));
     let parts = Parts {
         keys,
         member_id,
@@ -575,7 +576,7 @@ fn assemble(
         parts,
         log: LogThread::new(wal, disk, snap_dir, Arc::clone(&inbox)),
         backend: BackendThread::new(db, install, reencryptor, owners_file, clock, Arc::clone(&inbox)),
-        reader: Reader::new(inbox),
+        reader,
         space,
         handle,
         published: published_receiver,

@@ -72,6 +72,8 @@ pub struct Config {
     pub snapshot_count: u64,
     /// Entries kept in memory behind a raft snapshot.
     pub snapshot_catchup_entries: u64,
+    /// Bytes of the log that are kept on disk for the receiver of a database. If the database is larger, its size applies.
+    pub catch_up_bytes: u64,
     /// Maximum size of a message with entries for another member, in bytes; a single larger entry is still
     /// sent.
     pub append_bytes_max: u64,
@@ -236,6 +238,7 @@ impl Config {
             election_ticks: (defaults::ELECTION_MILLIS / defaults::HEARTBEAT_MILLIS) as u32,
             snapshot_count: defaults::SNAPSHOT_COUNT,
             snapshot_catchup_entries: defaults::SNAPSHOT_CATCHUP_ENTRIES,
+            catch_up_bytes: 1 << 30,
             append_bytes_max: 1 << 20,
             segment_bytes: wal::limits::SEGMENT_BYTES,
             wals_max: defaults::WALS_MAX,

@@ -16,6 +16,7 @@ mod apply;
 mod apply_log;
 mod apply_queue;
 mod auto_compaction;
+mod backlogs;
 mod barrier;
 mod build;
 mod calls;
@@ -356,6 +357,7 @@ impl Core {
     fn advance(&mut self) {
         self.meters.other_work_begins(&self.local.clock);
         self.apply_on();
+        self.supply_backlogs();
         loop {
             self.publish_member();
             self.propose_queued();

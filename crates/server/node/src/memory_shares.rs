@@ -7,7 +7,7 @@ pub struct MemoryShares {
     pub kept_log: u64,
     /// The same on the leader. A follower that pauses at its `backlog` must not need a database for that.
     pub leader_log: u64,
-    /// The same while a database is being sent. With more entries, its receiver needs another database.
+    /// The same while a database is being sent. Further entries are read from the log on disk.
     pub sending_log: u64,
     /// Entries between two raft snapshots. A start with an outdated database holds them all.
     pub log_since_snapshot: u64,
@@ -29,7 +29,7 @@ impl MemoryShares {
         MemoryShares {
             kept_log: share(32, 64 << 20),
             leader_log: share(8, 64 << 20),
-            sending_log: share(4, 1 << 30),
+            sending_log: share(8, 64 << 20),
             log_since_snapshot: share(4, 256 << 20),
             backlog: limit.map(|bytes| bytes / 16),
             detached_rows: share(16, 256 << 20),

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
+    path::PathBuf,
     sync::Arc,
     time::Instant,
 };
@@ -11,12 +12,13 @@ use mvcc::{HashAll, HashJob, History, MvccError, Rows};
 use proto::etcdserverpb::LeaseTimeToLiveResponse;
 use state::{Job, PartialReply, Unread};
 use telemetry::metrics;
+use vfs::Disk;
 use watch::{HistoryQuery, JobId};
 
 use crate::{
     api::{
         call::Reply,
-        input::{BackendDone, Input, JobOwner, ReadDone},
+        input::{BackendDone, Input, JobOwner, LogRead, ReadDone},
         port::ReplyTo,
     },
     inbox::Inbox,
@@ -31,6 +33,9 @@ const HASH_BYTES_PER_STEP: usize = 1 << 20;
 const JOB_ROWS_PER_STEP: usize = 256;
 /// Number of read job steps per turn.
 const JOBS_PER_TURN: usize = 4;
+
+/// Bytes of the log that one job reads.
+const LOG_BYTES_PER_JOB: u64 = 1 << 20;
 
 /// Maximum number of queued hashes. Each keeps an old state in memory, and its caller may be gone.
 const HASHES_MAX: usize = 16;
@@ -55,6 +60,8 @@ pub(crate) enum ReadJob {
     Discard(Box<dyn Send>),
     /// An answer for which a few rows must be read.
     Fill { reply_to: ReplyTo, reply: Box<Reply>, unread: Unread },
+    /// A part of the log.
+    Log(LogRead),
     /// Stop, and drop unfinished hashes.
     Stop,
 }
@@ -66,6 +73,8 @@ pub(crate) struct Reader {
     reads: VecDeque<(JobOwner, Job)>,
     /// This job runs a step in every turn, because all writes wait for it.
     entry: Option<(JobOwner, Job)>,
+    disk: Arc<dyn Disk>,
+    wal_dir: PathBuf,
     core: Arc<Inbox<Input>>,
 }
 
@@ -106,6 +115,7 @@ impl JobHandler for Reader {
                         Reply::LeaseTimeToLive(LeaseTimeToLiveResponse { keys: copy_keys(&keys), ..reply });
                     self.report(ReadDone::Answer { reply_to, result: Ok(Box::new(reply)) });
                 }
+                ReadJob::Log(read) => self.read_log(read),
                 ReadJob::Discard(garbage) => drop(garbage),
                 ReadJob::Fill { reply_to, mut reply, unread } => {
                     let result = text(unread.fill(partial(&mut reply))).map(|()| reply);
@@ -145,8 +155,17 @@ impl Drop for Reader {
 }
 
 impl Reader {
-    pub(crate) fn new(core: Arc<Inbox<Input>>) -> Reader {
-        Reader { hashes: VecDeque::new(), reads: VecDeque::new(), entry: None, core }
+    pub(crate) fn new(disk: Arc<dyn Disk>, wal_dir: PathBuf, core: Arc<Inbox<Input>>) -> Reader {
+        Reader { hashes: VecDeque::new(), reads: VecDeque::new(), entry: None, disk, wal_dir, core }
+    }
+
+    fn read_log(&self, mut read: LogRead) {
+        let before = read.cursor;
+        let result = match read.cursor.read(&*self.disk, &self.wal_dir, read.after, LOG_BYTES_PER_JOB) {
+            Ok(_) if read.cursor == before => Err(format!("entry {} is missing or damaged", read.after + 1)),
+            result => text(result),
+        };
+        self.report(ReadDone::Log { read, result });
     }
 
     /// Runs a step of a job. Returns the job if it is not finished.
@@ -267,7 +286,7 @@ mod tests {
     fn watchers_do_not_wait_for_hashes() {
         let (hash, history) = jobs();
         let core = Arc::new(Inbox::default());
-        let mut reader = Reader::new(Arc::clone(&core));
+        let mut reader = Reader::new(Arc::new(SimDisk::new()), PathBuf::new(), Arc::clone(&core));
         let mut done = Vec::new();
         let mut batch = vec![hash, history];
         while done.len() < 2 {

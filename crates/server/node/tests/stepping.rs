@@ -2,6 +2,7 @@
 //! order of events within one turn.
 
 mod apply;
+mod catch_up;
 mod databases;
 mod elections;
 mod encryption;

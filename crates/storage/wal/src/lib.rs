@@ -25,6 +25,7 @@
 //!
 //! If the side file still lists the lost records of a damaged log, the log can be repaired byte by byte with
 //! the same entries from other members ([`mend`]). Otherwise tools can read what is left of it ([`salvage`]).
+//! A [`Cursor`] reads a log while it is written.
 //!
 //! If the disk carries keys, the payload of entries is encrypted, and all content is authenticated
 //! (`encryption`, `rotate`, `guard`; docs/format/encryption.md).
@@ -35,6 +36,7 @@
 
 mod ahead;
 mod collect;
+mod cursor;
 mod encryption;
 mod error;
 mod frame;
@@ -58,6 +60,7 @@ mod walk;
 mod window;
 
 pub use collect::{Payloads, Recovered, Report, TornTail};
+pub use cursor::Cursor;
 pub use error::{DamageCause, LostRecord, WalError};
 pub use frame::RecordKind;
 pub use guard::set_guard;

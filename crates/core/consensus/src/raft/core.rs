@@ -1,5 +1,7 @@
 //! The node state that all roles share, and the sending of messages.
 
+use std::collections::BTreeMap;
+
 use types::{
     mutant::{self, Mutant},
     raft::HardState,
@@ -8,7 +10,11 @@ use types::{
 use super::replicate::Appending;
 use crate::{
     Config, Divergence, EntryId, Level, LogLine, LogStore, Message, MessageKind, ReadState, StoreError,
-    journal::Journal, log::RaftLog, message::NO_NODE, prng::Prng, tracker::Tracker,
+    journal::Journal,
+    log::{Backlog, RaftLog},
+    message::NO_NODE,
+    prng::Prng,
+    tracker::Tracker,
 };
 
 /// The state that does not depend on the role.
@@ -20,6 +26,8 @@ pub(crate) struct Core<S> {
     pub(super) vote: u64,
     pub(crate) log: RaftLog<S>,
     pub(super) tracker: Tracker,
+    /// By follower. Only a leader has any.
+    pub(crate) backlogs: BTreeMap<u64, Backlog>,
     /// Ticks since the last campaign or the last message from the leader; on a leader, since the last check
     /// of the quorum.
     pub(super) election_elapsed: u32,
@@ -53,6 +61,7 @@ impl<S: LogStore> Core<S> {
         }
         self.election_elapsed = 0;
         self.election_timeout = self.config.election_ticks + self.prng.below(self.config.election_ticks);
+        self.backlogs.clear();
         let own = self.id();
         let last = self.log.last().index;
         for (&id, progress) in &mut self.tracker.progress {

@@ -17,8 +17,14 @@ pub(super) enum Appending {
 }
 
 impl<S: LogStore> Core<S> {
-    /// Sends a follower the entries that it lacks, or a snapshot if they were compacted. Sends nothing while
-    /// the follower is paused. Returns whether anything was sent.
+    /// Sends a follower as many entries as its window allows. The loop terminates, because each message consumes entries
+    /// and window space.
+    pub(crate) fn send_entries(&mut self, to: u64) {
+        while self.append_to(to, Appending::OnlyEntries) {}
+    }
+
+    /// Sends a follower the entries that it lacks, or a snapshot if they were compacted and it has no backlog. Sends
+    /// nothing while the follower is paused. Returns whether anything was sent.
     pub(super) fn append_to(&mut self, to: u64, appending: Appending) -> bool {
         let Some(progress) = self.tracker.progress.get(&to) else { return false };
         if progress.is_paused() {
@@ -28,14 +34,22 @@ impl<S: LogStore> Core<S> {
         let replicating = progress.flow == Flow::Replicate;
         let full = progress.window_is_full();
         let prev = next - 1;
-        let log_term = match self.log.term(prev) {
-            Ok(term) => term,
-            Err(error) => return self.snapshot_instead(to, error),
+        let (log_term, backlog) = match self.log.term(prev) {
+            Ok(term) => (term, None),
+            Err(error) => {
+                let backlog = self.backlogs.get(&to).filter(|_| error == StoreError::Compacted);
+                let Some(term) = backlog.and_then(|backlog| backlog.term(prev)) else {
+                    return self.snapshot_instead(to, error);
+                };
+                (term, backlog)
+            }
         };
         // If the window is full, only empty appends are sent. If all messages in the window were lost, the rejection of
         // an empty append restarts replication.
         let read = if replicating && full {
             Ok(Vec::new())
+        } else if let Some(backlog) = backlog {
+            Ok(backlog.entries_from(next, self.config.message_bytes_max))
         } else {
             self.log.entries_from(next, self.config.message_bytes_max)
         };

@@ -159,6 +159,18 @@ pub(crate) enum ReadDone {
     Step { owner: JobOwner, result: Result<state::Job, state::Failure> },
     /// Too many hashes are waiting already.
     Busy { reply_to: ReplyTo },
+    /// A part of the log, and the position after it.
+    Log { read: LogRead, result: Result<Vec<types::raft::Entry>, String> },
+}
+
+/// A read of the log on disk, for a member that catches up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LogRead {
+    /// The number of the member's transfer.
+    pub(crate) transfer: u64,
+    /// The entries after this index are wanted. The log has at least one of them.
+    pub(crate) after: u64,
+    pub(crate) cursor: wal::Cursor,
 }
 
 /// The owner of a state machine job.

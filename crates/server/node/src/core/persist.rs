@@ -528,7 +528,13 @@ impl Persist {
         // On a full disk, segments that are kept only because of the configured count are removed. A count of 0 still
         // keeps all.
         let keep_segments = if self.gauge.level() > Level::Ample { wals_max.min(1) } else { wals_max };
-        journal.purge(keep_segments, local.config.snaps_max, self.needs_log_from(), self.base.meta.index);
+        journal.purge(keep_segments, local.config.snaps_max, self.keeps_log_from(), self.base.meta.index);
+    }
+
+    /// Like [`Persist::needs_log_from`], with the entries for members that catch up, unless the disk is full.
+    pub(super) fn keeps_log_from(&self) -> u64 {
+        let for_others = self.sent.needed_after().filter(|_| self.gauge.level() == Level::Ample);
+        self.needs_log_from().min(for_others.unwrap_or(u64::MAX))
     }
 
     /// The log must keep all entries from this index on.

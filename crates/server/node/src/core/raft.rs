@@ -175,6 +175,7 @@ impl Core {
         for message in snapshots {
             let index = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index);
             self.persist.sent.begin(MemberId(message.to), index);
+            self.raft.open_backlog(message.to, index);
             // The newest applied state is sent. Raft's snapshot in memory may have an older configuration.
             self.after_flush(AfterFlush::PeerSnapshot(Box::new(message)));
         }

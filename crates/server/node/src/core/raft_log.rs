@@ -15,6 +15,8 @@ use super::{Raft, local::Local, raft::leads, sent_databases::SentDatabases};
 const WHOLE_BYTES_MAX: u64 = 4 << 20;
 /// Entries are dropped in groups of this size (contract/semantics.md 14.12).
 const STEP: u64 = 100;
+/// About the size of an entry on disk without its data.
+const RECORD_BYTES: u64 = 40;
 
 /// The index up to which every member has the log; 0 if that is unknown. The leader tells the others in a field of
 /// its heartbeats that raft does not use, because each of them may be the next leader.
@@ -68,7 +70,7 @@ pub(super) fn trim(
     }
     log.create_snapshot(index, Some(conf_state.clone()), data.clone())
         .map_err(|error| format!("raft's log does not accept a snapshot at {index}: {error}"))?;
-    let (entries_max, bytes_max) = match sent.needed_after(local.now) {
+    let (entries_max, bytes_max) = match sent.needed_after() {
         None if serves_nobody(log, conf_state) => (0, 0),
         None => {
             let lacking = if serves_new_members(log) { u64::MAX } else { index.saturating_sub(held) };
@@ -80,8 +82,9 @@ pub(super) fn trim(
     let Some(last) = last_needless(log.iter(), log.bytes(), index, entries_max, bytes_max) else {
         return Ok(());
     };
+    let (entries_before, bytes_before) = (last + 1 - log.first_index(), log.bytes());
     log.compact(last).map_err(|error| format!("raft's log cannot be compacted up to {last}: {error}"))?;
-    sent.dropped(last);
+    sent.dropped(last, bytes_before - log.bytes() + entries_before * RECORD_BYTES);
     log!(Debug, "compacted Raft logs", "compact-index" => last);
     Ok(())
 }

@@ -47,7 +47,7 @@ impl Core {
             self.request_reencryption();
         }
         if !std::mem::replace(&mut self.rotation.awaits_log, true) {
-            self.journal.leave_old_keys(data_key, self.persist.needs_log_from(), is_database_done);
+            self.journal.leave_old_keys(data_key, self.persist.keeps_log_from(), is_database_done);
         }
     }
 

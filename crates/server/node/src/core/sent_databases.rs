@@ -1,12 +1,15 @@
-//! Databases that were sent to other members. A receiver then needs the entries that follow its database, so
-//! raft's log keeps them (contract/semantics.md 15.7). Otherwise the receiver would need another database,
-//! and under load this could repeat forever.
+//! Databases that were sent to other members. A receiver then needs the entries that follow its database, so the log keeps
+//! them (contract/semantics.md 15.7): some in memory, and the rest on disk (`backlogs`). Otherwise the receiver would need
+//! another database, and under load this could repeat forever.
 
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 use types::{MemberId, Moment};
 
-/// How long a member may still need the entries after a database once it has received that database.
+use crate::api::input::LogRead;
+
+/// How long a member may still need the entries after a database once it has received that database, or was last seen
+/// catching up.
 const CATCH_UP: Duration = Duration::from_secs(30);
 
 /// See the module.
@@ -14,19 +17,67 @@ const CATCH_UP: Duration = Duration::from_secs(30);
 pub(super) struct SentDatabases {
     /// At most one for each member.
     transfers: Vec<Transfer>,
+    /// The number of transfers so far.
+    count: u64,
 }
 
+/// A database for one member.
 #[derive(Debug)]
-struct Transfer {
-    to: MemberId,
-    /// The database contains the entries up to this index.
-    index: u64,
+pub(super) struct Transfer {
+    pub(super) to: MemberId,
+    number: u64,
     /// Set when the database has arrived.
     until: Option<Moment>,
-    /// Whether entries after the database were dropped for lack of memory.
+    /// `None` once the entries after the database are no longer kept.
+    supply: Option<Supply>,
+    /// Whether that is for lack of space.
     is_outrun: bool,
     /// Whether that was so for the member's previous database, which it has received.
     is_repeated: bool,
+}
+
+/// The entries that are kept for one member.
+#[derive(Debug)]
+struct Supply {
+    /// The member needs the entries after this index.
+    after: u64,
+    /// The groups of these entries that have left the memory: their last index, and their size.
+    on_disk: VecDeque<(u64, u64)>,
+    on_disk_bytes: u64,
+    /// `None` while the reader thread has it.
+    cursor: Option<wal::Cursor>,
+}
+
+impl Transfer {
+    /// The member is still catching up.
+    pub(super) fn prolong(&mut self, now: Moment) {
+        self.until = self.until.map(|_| now + CATCH_UP);
+    }
+
+    /// The member needs no entries up to `held`. Returns the size of those that it needs from the disk.
+    pub(super) fn acknowledge(&mut self, held: u64) -> u64 {
+        let Some(supply) = &mut self.supply else { return 0 };
+        supply.after = held;
+        while let Some((_, bytes)) = supply.on_disk.pop_front_if(|(last, _)| *last <= held) {
+            supply.on_disk_bytes -= bytes;
+        }
+        supply.on_disk_bytes
+    }
+
+    /// A job for the reader thread, unless it has one.
+    pub(super) fn begin_read(&mut self, after: u64) -> Option<LogRead> {
+        Some(LogRead { transfer: self.number, after, cursor: self.supply.as_mut()?.cursor.take()? })
+    }
+
+    /// Keeps no more entries for the member.
+    pub(super) fn stop_supply(&mut self) {
+        self.supply = None;
+    }
+
+    /// The same, because there are too many.
+    pub(super) fn outrun(&mut self) {
+        (self.supply, self.is_outrun) = (None, true);
+    }
 }
 
 impl SentDatabases {
@@ -34,15 +85,29 @@ impl SentDatabases {
     pub(super) fn begin(&mut self, to: MemberId, index: u64) {
         let previous = self.transfers.extract_if(.., |transfer| transfer.to == to).next();
         let is_repeated = previous.is_some_and(|previous| previous.is_outrun && previous.until.is_some());
-        self.transfers.push(Transfer { to, index, until: None, is_outrun: false, is_repeated });
+        let cursor = Some(wal::Cursor::default());
+        let supply = Some(Supply { after: index, on_disk: VecDeque::new(), on_disk_bytes: 0, cursor });
+        self.count += 1;
+        self.transfers.push(Transfer {
+            to,
+            number: self.count,
+            until: None,
+            supply,
+            is_outrun: false,
+            is_repeated,
+        });
     }
 
-    /// The log has dropped its entries up to `last`.
-    pub(super) fn dropped(&mut self, last: u64) {
-        self.transfers.iter_mut().for_each(|transfer| transfer.is_outrun |= last > transfer.index);
+    /// The entries up to `last`, with these `bytes`, have left the memory.
+    pub(super) fn dropped(&mut self, last: u64, bytes: u64) {
+        let supplies = self.transfers.iter_mut().filter_map(|transfer| transfer.supply.as_mut());
+        for supply in supplies.filter(|supply| last > supply.after) {
+            supply.on_disk.push_back((last, bytes));
+            supply.on_disk_bytes += bytes;
+        }
     }
 
-    /// The members that get a second database, because the entries after the first did not fit into memory.
+    /// The members that get a second database, because there was no room for the entries after the first.
     pub(super) fn repeated(&self, now: Moment) -> Vec<MemberId> {
         let current = self.transfers.iter().filter(|transfer| transfer.until.is_none_or(|until| until > now));
         current.filter(|transfer| transfer.is_repeated).map(|transfer| transfer.to).collect()
@@ -63,10 +128,27 @@ impl SentDatabases {
         self.transfers.retain(|transfer| transfer.until.is_none() || !has_caught_up(transfer.to));
     }
 
-    /// Entries after this index are still needed; `None` when no database was sent recently.
-    pub(super) fn needed_after(&mut self, now: Moment) -> Option<u64> {
+    /// Removes the transfers that have expired, and returns those for which entries are kept.
+    pub(super) fn supplied(&mut self, now: Moment) -> impl Iterator<Item = &mut Transfer> {
         self.transfers.retain(|transfer| transfer.until.is_none_or(|until| until > now));
-        self.transfers.iter().map(|transfer| transfer.index).min()
+        self.transfers.iter_mut().filter(|transfer| transfer.supply.is_some())
+    }
+
+    /// Whether entries are kept for that member.
+    pub(super) fn is_supplied(&self, to: MemberId) -> bool {
+        self.transfers.iter().any(|transfer| transfer.to == to && transfer.supply.is_some())
+    }
+
+    /// Takes the cursor back. Returns its transfer, unless that needs no more entries.
+    pub(super) fn end_read(&mut self, read: LogRead) -> Option<&mut Transfer> {
+        let transfer = self.transfers.iter_mut().find(|transfer| transfer.number == read.transfer)?;
+        transfer.supply.as_mut()?.cursor = Some(read.cursor);
+        Some(transfer)
+    }
+
+    /// Entries after this index are still needed; `None` when no database was sent recently.
+    pub(super) fn needed_after(&self) -> Option<u64> {
+        self.transfers.iter().filter_map(|transfer| Some(transfer.supply.as_ref()?.after)).min()
     }
 }
 
@@ -74,30 +156,35 @@ impl SentDatabases {
 mod tests {
     use super::*;
 
+    fn needed_after(sent: &mut SentDatabases, now: Moment) -> Option<u64> {
+        sent.supplied(now).for_each(drop);
+        sent.needed_after()
+    }
+
     #[test]
     fn entries_are_needed_until_a_while_after_the_arrival() {
         let a = MemberId(1);
         let b = MemberId(2);
         let after = |secs: u64| Moment(secs * 1_000_000_000);
         let mut sent = SentDatabases::default();
-        assert_eq!(sent.needed_after(after(0)), None);
+        assert_eq!(needed_after(&mut sent, after(0)), None);
         sent.begin(a, 50);
         sent.begin(b, 40);
-        assert_eq!(sent.needed_after(after(1000)), Some(40), "a transfer may take long");
+        assert_eq!(needed_after(&mut sent, after(1000)), Some(40), "a transfer may take long");
         sent.end(b, false, after(1000));
-        assert_eq!(sent.needed_after(after(1000)), Some(50));
+        assert_eq!(needed_after(&mut sent, after(1000)), Some(50));
         sent.end(a, true, after(1000));
-        assert_eq!(sent.needed_after(after(1029)), Some(50));
+        assert_eq!(needed_after(&mut sent, after(1029)), Some(50));
         sent.begin(a, 70);
-        assert_eq!(sent.needed_after(after(1031)), Some(70), "a second database for the same member");
+        assert_eq!(needed_after(&mut sent, after(1031)), Some(70), "a second database for the same member");
         sent.end(a, true, after(1031));
-        assert_eq!(sent.needed_after(after(1061)), None);
+        assert_eq!(needed_after(&mut sent, after(1061)), None);
         sent.begin(a, 80);
         sent.end(a, true, after(1061));
         sent.forget(|id| id == b);
-        assert_eq!(sent.needed_after(after(1061)), Some(80));
+        assert_eq!(needed_after(&mut sent, after(1061)), Some(80));
         sent.forget(|id| id == a);
-        assert_eq!(sent.needed_after(after(1061)), None);
+        assert_eq!(needed_after(&mut sent, after(1061)), None);
     }
 
     #[test]
@@ -106,7 +193,11 @@ mod tests {
         for (dropped, delivered, is_reported) in [(51, true, true), (50, true, false), (51, false, false)] {
             let mut sent = SentDatabases::default();
             sent.begin(member, 50);
-            sent.dropped(dropped);
+            sent.dropped(dropped, 100);
+            let transfer = sent.supplied(now).next().unwrap();
+            if transfer.acknowledge(50) > 0 {
+                transfer.outrun();
+            }
             sent.end(member, delivered, now);
             assert_eq!(sent.repeated(now), []);
             sent.begin(member, 90);

@@ -72,6 +72,7 @@ impl Core {
                 self.mark_damaged();
                 self.fault(format!("entry {index} cannot be applied: {failure}"));
             }
+            ReadDone::Log { read, result } => self.log_read(read, result),
             ReadDone::Busy { reply_to } => self.outbox.reply(reply_to, Err(Error::TooManyRequests)),
         }
     }

@@ -106,11 +106,15 @@ impl Gauge {
         }
     }
 
+    /// An estimate of the bytes that can be written before space becomes short.
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        let used = self.bytes_flushed().saturating_mul(BYTES_PER_BYTE_PUT);
+        self.0.limit.load(Ordering::Relaxed).saturating_sub(used)
+    }
+
     /// How long the last measurement stays valid.
     pub(super) fn pause(&self) -> Duration {
-        let used = self.bytes_flushed().saturating_mul(BYTES_PER_BYTE_PUT);
-        let spare = self.0.limit.load(Ordering::Relaxed).saturating_sub(used);
-        Duration::from_secs(spare / FILLING_RATE).clamp(LOOK_EVERY, LOOK_EVERY_MAX)
+        Duration::from_secs(self.spare_bytes() / FILLING_RATE).clamp(LOOK_EVERY, LOOK_EVERY_MAX)
     }
 
     /// The bytes in the backend. Must be read before the measurement that [`Gauge::looked`] reports.

@@ -6,6 +6,7 @@ mod commit;
 mod common;
 mod cost;
 mod crash;
+mod cursor;
 mod damage;
 mod encryption;
 mod etcd;

@@ -76,9 +76,8 @@ impl Leader {
         if from == own {
             return;
         }
-        // The window has room again, possibly for several messages. The loop terminates, because each message consumes
-        // entries and window space.
-        while core.append_to(from, Appending::OnlyEntries) {}
+        // The window has room again, possibly for several messages.
+        core.send_entries(from);
         if from == self.transferee && self.has_whole_log(core, from) {
             note!(core.journal, Info, "{own:x} sent MsgTimeoutNow to {from:x} after received MsgAppResp");
             Self::send_timeout_now(core, from);
