@@ -1,6 +1,7 @@
 //! The node as its driver uses it. This module contains inputs and status; `work` hands out work to the driver and
 //! takes its completion reports.
 
+mod backlogs;
 mod work;
 
 use bytes::Bytes;
@@ -327,6 +328,13 @@ impl<S: LogStore> RawNode<S> {
     pub fn matched_by_all(&self) -> Option<u64> {
         let Role::Leader(_) = self.raft.role else { return None };
         self.raft.core.tracker().progress.values().map(|member| member.matched).min()
+    }
+
+    /// The size of the entries that this leader has accepted, and not applied yet; 0 unless this node leads. It may be too
+    /// low at the beginning of a term, but is never too high.
+    pub fn unapplied_bytes(&self) -> u64 {
+        let Role::Leader(leader) = &self.raft.role else { return 0 };
+        leader.uncommitted_bytes
     }
 
     /// The state of the node and, on a leader, of all members.

@@ -59,7 +59,7 @@ table! {
     MemberDown "member-down" AlertsIfLasting "a member does not answer, or was never started";
     LeaderDisputed "leader-disputed" AlertsIfLasting "members do not agree on the leader";
     MemberBehind "member-behind" AlertsIfLasting "a member is more than 5,000 entries behind";
-    CatchUpLimited "catch-up-limited" Alerts "a member gets one database after another, because the writes during a transfer exceed [the leader's memory for them](limits.md#memory)";
+    CatchUpLimited "catch-up-limited" Alerts "a member gets one database after another, because the writes during a transfer exceed [the log that the leader keeps for it](limits.md#catching-up)";
     WrongPeerUrl "wrong-peer-url" Alerts "the cluster lists a member at other peer URLs than it advertises";
     MemberRefused "member-refused" AlertsIfLasting "the others send a member no messages, because they do not reach it at its peer URL";
     OtherFounding "other-founding" Alerts "members have [created the cluster again](recover.md#two-clusters), or gone on from old copies, and others still have the earlier data";
@@ -70,7 +70,7 @@ table! {
     LimitNear "limit-near" Alerts "a prefix or a user is at 80 % of its limit";
     LimitUnenforced "limit-unenforced" Alerts "a member does not know limits, or a limit cannot be read";
     DiskFilling "disk-filling" Alerts "a disk has less free space than the database's size and 128 MiB";
-    DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout";
+    DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout, or [the database's disk hangs](failover.md#a-slow-disk)";
     DiskSlow "disk-slow" AlertsIfFailure "the p99 of log syncs is above 10 ms (failure: 25), or that of commits above 25 ms (250)";
     Descriptors "descriptors" Alerts "80 % of the file descriptors are in use";
     Clock "clock" AlertsIfLasting "a member's clock is more than 30 seconds from those of all its peers";

@@ -72,6 +72,8 @@ pub struct Config {
     pub snapshot_count: u64,
     /// Entries kept in memory behind a raft snapshot.
     pub snapshot_catchup_entries: u64,
+    /// Bytes of the log that are kept on disk for the receiver of a database. If the database is larger, its size applies.
+    pub catch_up_bytes: u64,
     /// Maximum size of a message with entries for another member, in bytes; a single larger entry is still
     /// sent.
     pub append_bytes_max: u64,
@@ -85,9 +87,9 @@ pub struct Config {
     pub quota_bytes: Option<u64>,
     /// The quota that `Status` reports: the flag as given, 2 GiB for 0.
     pub quota_reported: i64,
-    /// Time from a write until the backend commits it, if the quota or the disk is nearly full.
+    /// Time from a write until the backend commits it, if no other follows, or if the quota or the disk is nearly full.
     pub backend_batch_interval: Duration,
-    /// The same while there is room.
+    /// The same while writes go on and there is room.
     pub backend_batch_age: Duration,
     /// Number of operations that triggers an immediate backend commit.
     pub backend_batch_limit: usize,
@@ -95,8 +97,8 @@ pub struct Config {
     pub request_bytes_max: usize,
     /// Bytes of proposals that may wait for the log. A stalled disk must not fill the memory.
     pub log_queue_bytes_max: u64,
-    /// Bytes of puts that may wait in memory for the backend. If it is far slower than the log, further writes wait
-    /// before they are proposed.
+    /// Bytes of puts that may wait in memory for the backend, on a leader with the entries that are not applied yet.
+    /// Further writes wait before they are proposed, and a follower takes no more entries.
     pub unflushed_bytes_max: u64,
     /// Bytes of events that may wait for all watch streams together.
     pub watch_queue_bytes_max: usize,
@@ -204,8 +206,8 @@ impl Config {
     /// The default of [`Config::compaction_hash_bytes_max`].
     pub const COMPACTION_HASH_BYTES_MAX: u64 = 256 << 20;
     /// The default of [`Config::backend_batch_age`]. With the wait for an append and the commit itself, the file is at
-    /// most five seconds old.
-    pub const BATCH_AGE: Duration = Duration::from_millis(4200);
+    /// most a second old.
+    pub const BATCH_AGE: Duration = Duration::from_millis(800);
 
     /// etcd's defaults for a member with this name and data directory.
     pub fn new(name: &str, data_dir: impl Into<PathBuf>) -> Config {
@@ -236,6 +238,7 @@ impl Config {
             election_ticks: (defaults::ELECTION_MILLIS / defaults::HEARTBEAT_MILLIS) as u32,
             snapshot_count: defaults::SNAPSHOT_COUNT,
             snapshot_catchup_entries: defaults::SNAPSHOT_CATCHUP_ENTRIES,
+            catch_up_bytes: 1 << 30,
             append_bytes_max: 1 << 20,
             segment_bytes: wal::limits::SEGMENT_BYTES,
             wals_max: defaults::WALS_MAX,

@@ -16,6 +16,7 @@ mod apply;
 mod apply_log;
 mod apply_queue;
 mod auto_compaction;
+mod backlogs;
 mod barrier;
 mod build;
 mod calls;
@@ -23,6 +24,7 @@ mod catching_up;
 mod change_queue;
 mod compaction;
 mod contact;
+mod database_stall;
 mod defragment;
 mod deletions;
 mod figures;
@@ -355,6 +357,7 @@ impl Core {
     fn advance(&mut self) {
         self.meters.other_work_begins(&self.local.clock);
         self.apply_on();
+        self.supply_backlogs();
         loop {
             self.publish_member();
             self.propose_queued();
@@ -496,6 +499,6 @@ impl Core {
             self.state.applied(),
         );
         summary.set_auth_enabled(self.state.auth().is_enabled());
-        summary.set_disk_stalled(stall::disk_stalled(&self.journal, &self.local));
+        summary.set_disk_stalled(self.disk_stalled());
     }
 }

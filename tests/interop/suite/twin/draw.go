@@ -12,7 +12,7 @@ func Draw(seed uint64, count int) (schedules []Schedule) {
 		s := Schedule{size: pick(random, 1, 3, 3, 3, 3, 3, 3, 3, 5, 5), hasTLS: random.IntN(5) == 0}
 		for n := range pick(random, 1, 1, 2, 2, 3) {
 			f := drawFault(random, s.size)
-			f.at, f.seconds = min(n, 1)*random.IntN(8), 1+random.IntN(12)
+			f.at, f.seconds = min(n, 1)*random.IntN(8), 1+random.IntN(pick(random, 12, 12, 12, 20))
 			s.faults = append(s.faults, f)
 		}
 		if s.validate() == nil && !seen[s.String()] {
@@ -43,7 +43,7 @@ func drawFault(random *rand.Rand, size int) fault {
 		}
 		return f
 	}
-	kind := pick(random, "stall", "stall", "slow", "crawl", "pause", "pause", "kill", "kill")
+	kind := pick(random, "stall", "stall", "slow", "crawl", "logstall", "dbstall", "dbcrawl", "pause", "pause", "kill", "kill")
 	return fault{kind: kind, who: roles[:1+random.IntN(size)]}
 }
 

@@ -5,7 +5,7 @@
 //! the WAL are written only after the backend contains at least their index.
 //!
 //! A commit takes three syncs and rewrites the top of each tree, however few rows it has. The log has already made the
-//! rows durable, so a batch is sealed only when it is full or old, or when a call needs the file.
+//! rows durable, so a batch is sealed only when it is full or old, when writes pause, or when a call needs the file.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -43,8 +43,10 @@ const BATCH_BYTES: u64 = 2 << 20;
 const BATCH_BYTES_PER_WRITE: u64 = 200;
 /// A generous estimate of how many bytes the file grows for each byte of a batch's keys and values.
 const GROWTH_PER_BYTE: u64 = 4;
-/// How long a sealed batch waits for an append, which saves a sync of the log.
-const APPEND_WAIT_MAX: Duration = Duration::from_millis(600);
+/// What an operation costs in a commit besides its data, in bytes: its share of the pages that are rewritten.
+const COMMIT_BYTES_PER_WRITE: u64 = 256;
+/// How long a sealed batch waits for an append while writes go on, which saves a sync of the log.
+const APPEND_WAIT_MAX: Duration = Duration::from_millis(100);
 /// How long the stopping core waits for the log or backend thread before it checks again.
 pub(super) const SEAL_POLL: Duration = Duration::from_millis(100);
 
@@ -68,9 +70,11 @@ pub(super) struct Persist {
     /// A sealed batch. It waits until its commit index is durable in the WAL, and the previous batch is
     /// committed.
     waiting: Option<Batch>,
-    /// The batch that the backend thread is writing, and the running total of bytes put at the end of that batch.
-    running: Option<(SnapshotBase, u64)>,
-    /// When the next batch is sealed; `None` while nothing has changed.
+    /// The batch that the backend thread is writing.
+    running: Option<Running>,
+    /// The changes that no batch has yet.
+    unsealed: Option<Unsealed>,
+    /// When the next batch is sealed; `None` while nothing has changed, or nothing can be sealed.
     due: Option<Moment>,
     /// Whether a call waits for a commit, so that the next batch must be sealed immediately.
     wanted: bool,
@@ -97,6 +101,15 @@ pub(super) struct Persist {
     gauge: Gauge,
 }
 
+/// The times of the changes since the last batch.
+#[derive(Clone, Copy, Debug)]
+struct Unsealed {
+    first_at: Moment,
+    last_at: Moment,
+    /// The applied index at `last_at`.
+    applied: u64,
+}
+
 /// A sealed batch.
 #[derive(Debug)]
 struct Batch {
@@ -106,6 +119,24 @@ struct Batch {
     /// The batch may wait until this time for an append to the log, which would make its commit index durable without
     /// an extra sync.
     waits_until: Option<Moment>,
+}
+
+/// A batch that the backend thread has.
+#[derive(Debug)]
+struct Running {
+    base: SnapshotBase,
+    /// The running total of bytes put at the end of this batch.
+    put_bytes: u64,
+    commit: Commit,
+}
+
+/// The commit of a batch.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Commit {
+    /// The number of the batch.
+    pub(super) batch: u64,
+    /// An estimate of the bytes that it writes.
+    pub(super) bytes: u64,
 }
 
 /// A raft snapshot without its database.
@@ -137,6 +168,7 @@ impl Persist {
             base,
             waiting: None,
             running: None,
+            unsealed: None,
             due: None,
             wanted: false,
             last_batch: 0,
@@ -182,6 +214,16 @@ impl Persist {
     /// Bytes of puts that have not reached the backend yet. `put` is the total of bytes put so far.
     pub(super) fn unflushed_bytes(&self, put: u64) -> u64 {
         put - self.put_bytes
+    }
+
+    /// Whether the puts that wait for the backend, and `more` bytes, exceed their share of the memory.
+    pub(super) fn is_over_budget(&self, more: u64, state: &State, local: &Local) -> bool {
+        self.unflushed_bytes(state.counts().put_bytes) + more > local.config.unflushed_bytes_max
+    }
+
+    /// The commit that the backend thread has not finished.
+    pub(super) fn running_commit(&self) -> Option<Commit> {
+        self.running.as_ref().map(|running| running.commit)
     }
 
     /// When [`Persist::seal_if_due`] must be called next.
@@ -279,16 +321,18 @@ impl Persist {
             // With a raft snapshot at the end of the log, all earlier segments can be removed.
             self.force_snapshot(state.applied());
         }
-        if self.is_busy() {
-            return;
-        }
-        if state.is_mid_entry() {
-            // The batch follows as soon as the whole entry is applied.
-            self.due = None;
+        let (now, applied) = (local.now, state.applied());
+        let unsealed = match self.unsealed {
+            Some(known) if known.applied == applied => known,
+            Some(known) => Unsealed { last_at: now, applied, ..known },
+            None => Unsealed { first_at: now, last_at: now, applied },
+        };
+        self.unsealed = state.is_dirty().then_some(unsealed);
+        self.due = None;
+        if self.is_busy() || state.is_mid_entry() {
             return;
         }
         if !state.is_dirty() {
-            self.due = None;
             self.wanted &= self.snapshots.is_forced();
             if !self.wanted {
                 return;
@@ -302,7 +346,7 @@ impl Persist {
         let full =
             state.dirty_writes() >= writes_max || self.unflushed_bytes(state.counts().put_bytes) >= bytes_max;
         if full || self.wanted {
-            return self.seal(state, journal, local.now, None);
+            return self.seal(state, journal, now, None);
         }
         // Near the quota or a full disk, do not postpone the commit: the quota only counts what is committed, and a
         // larger commit needs more free space at once.
@@ -310,10 +354,14 @@ impl Persist {
         let has_room =
             self.gauge.level() == Level::Ample && local.config.quota_bytes.is_none_or(|quota| size < quota);
         let age = if has_room { local.config.backend_batch_age } else { local.config.backend_batch_interval };
-        let due = self.due.map_or(local.now + age, |due| due.min(local.now + age));
-        self.due = Some(due);
-        if due <= local.now {
-            self.seal(state, journal, local.now, Some(due + APPEND_WAIT_MAX.min(age / 2)));
+        let old_at = unsealed.first_at + age;
+        let paused_at = unsealed.last_at + local.config.backend_batch_interval;
+        if paused_at <= now {
+            self.seal(state, journal, now, None);
+        } else if old_at <= now {
+            self.seal(state, journal, now, Some(old_at + APPEND_WAIT_MAX.min(age / 2)));
+        } else {
+            self.due = Some(old_at.min(paused_at));
         }
     }
 
@@ -338,6 +386,7 @@ impl Persist {
 
     /// Seals a batch, and sends it if that is possible already.
     fn seal(&mut self, state: &mut State, journal: &mut Journal, now: Moment, waits_until: Option<Moment>) {
+        self.unsealed = None;
         self.due = None;
         self.wanted = false;
         let sealed = state.seal();
@@ -363,7 +412,9 @@ impl Persist {
         };
         let Sealed { writes, batch, index, term, conf_state, membership } = sealed;
         let meta = SnapshotMeta { index, term, conf_state };
-        self.running = Some((SnapshotBase { meta, membership }, put_bytes));
+        let bytes = self.unflushed_bytes(put_bytes) + COMMIT_BYTES_PER_WRITE * writes.len() as u64;
+        let commit = Commit { batch, bytes };
+        self.running = Some(Running { base: SnapshotBase { meta, membership }, put_bytes, commit });
         if !self.lease_owners.is_empty() {
             self.thread.send(BackendJob::LeaseOwners(std::mem::take(&mut self.lease_owners)));
         }
@@ -373,11 +424,11 @@ impl Persist {
     /// The backend thread has committed its batch.
     pub(super) fn batch_committed(&mut self, committed: Snapshot, size: FileSize) {
         self.refreshed(committed, size);
-        let (running, put_bytes) = self.running.take().expect("one batch at a time");
+        let Running { base, put_bytes, .. } = self.running.take().expect("one batch at a time");
         self.gauge.flushed(put_bytes);
         self.put_bytes = put_bytes;
-        self.meta_indexes = (self.meta_indexes.1, running.meta.index);
-        self.base = running;
+        self.meta_indexes = (self.meta_indexes.1, base.meta.index);
+        self.base = base;
     }
 
     /// The backend thread has changed the file without a batch.
@@ -402,6 +453,7 @@ impl Persist {
         self.base = SnapshotBase { meta: snapshot.meta.clone(), membership: snapshot.data.clone() };
         self.waiting = None;
         self.running = None;
+        self.unsealed = None;
         self.due = None;
         self.wanted = false;
         self.snapshots = RaftSnapshots::new(index);
@@ -476,7 +528,13 @@ impl Persist {
         // On a full disk, segments that are kept only because of the configured count are removed. A count of 0 still
         // keeps all.
         let keep_segments = if self.gauge.level() > Level::Ample { wals_max.min(1) } else { wals_max };
-        journal.purge(keep_segments, local.config.snaps_max, self.needs_log_from(), self.base.meta.index);
+        journal.purge(keep_segments, local.config.snaps_max, self.keeps_log_from(), self.base.meta.index);
+    }
+
+    /// Like [`Persist::needs_log_from`], with the entries for members that catch up, unless the disk is full.
+    pub(super) fn keeps_log_from(&self) -> u64 {
+        let for_others = self.sent.needed_after().filter(|_| self.gauge.level() == Level::Ample);
+        self.needs_log_from().min(for_others.unwrap_or(u64::MAX))
     }
 
     /// The log must keep all entries from this index on.

@@ -1,6 +1,6 @@
 //! Handles reports of the backend and reader threads, and runs slices of large reads between turns.
 
-use super::{Core, after_flush::AfterFlush, deletions, loans::Shortage, maintenance};
+use super::{Core, after_flush::AfterFlush, loans::Shortage, maintenance};
 use crate::api::{
     Error,
     input::{BackendDone, JobOwner, ReadDone},
@@ -72,6 +72,7 @@ impl Core {
                 self.mark_damaged();
                 self.fault(format!("entry {index} cannot be applied: {failure}"));
             }
+            ReadDone::Log { read, result } => self.log_read(read, result),
             ReadDone::Busy { reply_to } => self.outbox.reply(reply_to, Err(Error::TooManyRequests)),
         }
     }
@@ -95,9 +96,7 @@ impl Core {
                 self.compaction.committed(deletes, self.local.now);
                 self.compaction.flushed(batch, &self.persist, &mut self.outbox);
                 self.make_readers_yield();
-                if self.apply_queue.awaits_backend
-                    && !deletions::is_backlogged(&self.state, self.local.config.memory.deletions)
-                {
+                if self.apply_queue.awaits_backend && !self.is_backend_behind() {
                     self.apply_queue.awaits_backend = false;
                     self.apply_waiting();
                 }

@@ -34,7 +34,7 @@ impl Follower {
 
     /// Like `new`, but `position` selects which of the two other members leads.
     fn of(position: usize, announced: bool) -> Follower {
-        let peers = FakePeers(Arc::default(), announced.then(Instant::now), Delay::default());
+        let peers = FakePeers(Arc::default(), announced.then(Instant::now), Delay::default(), Arc::default());
         let mut world = World::behind(peers, SimDisk::new(), 0);
         world.settle();
         let others = world.peers.0.lock().unwrap().1.clone();
@@ -420,6 +420,25 @@ fn a_write_that_has_not_reached_the_leader_is_proposed_again_after_its_receipt()
     follower.receipt(42, last_index + 1);
     let again = follower.forwarded().unwrap();
     assert_eq!((again.index, values(&again)), (44, vec!["lost".to_owned()]));
+}
+
+#[test]
+fn a_starting_member_soon_repeats_its_attributes_and_any_attempt_counts() {
+    let mut follower = Follower::new(true);
+    let last_index = follower.world.member.figures().unwrap().last_index;
+    let mut attempts = |ticks, last_index| {
+        let tick = |_| {
+            follower.receipt(0, last_index);
+            follower.sent(MessageKind::Propose)
+        };
+        (0..ticks).flat_map(tick).collect::<Vec<_>>()
+    };
+    let mut sent = attempts(10, last_index);
+    assert_eq!(sent.len(), 2);
+    assert_eq!(attempts(20, last_index + 1), [], "the leader's last entry may be one of them");
+    assert!(!follower.world.member.take_published());
+    follower.append(follower.leader, TERM, sent.remove(0).entries);
+    assert!(follower.world.member.take_published());
 }
 
 #[test]
