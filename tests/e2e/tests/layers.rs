@@ -53,6 +53,7 @@ const FLOORS: [(&str, &[&str]); 12] = [
         &[
             "kube-json",
             "kube-model",
+            "kube-encryption",
             "kube-undo",
             "kube-cel",
             "kube-validation",

@@ -3,25 +3,18 @@
 mod envelope;
 #[cfg(test)]
 pub(crate) mod fake;
-mod modes;
 mod plugins;
 mod providers;
 
-use std::{fmt, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-use kube_access::files::{self, FileError, check_fields};
-use kube_json::Value;
-use kube_model::{
-    catalog::{Catalog, Resource},
-    object::{list, text},
-    yaml,
-};
+use kube_access::files::{self, FileError};
+use kube_encryption::{Config, Pattern};
+use kube_model::catalog::{Catalog, Resource};
 use tokio::sync::watch;
 
 pub(crate) use plugins::{Plugins, Recoveries};
 use providers::{Cipher, Provider};
-
-const KIND: &str = "EncryptionConfiguration";
 
 /// The content of an encryption file.
 #[derive(Clone, Debug, Default)]
@@ -29,47 +22,6 @@ pub(crate) struct Encryption {
     /// The encrypted resources and their providers, in the order of the file. No entry shadows a later entry.
     rules: Vec<(Pattern, Arc<Cipher>)>,
     recoveries: watch::Sender<Recoveries>,
-}
-
-/// A name in `resources`. Both parts can be `*`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Pattern {
-    plural: String,
-    group: String,
-}
-
-impl Pattern {
-    /// Refuses names that would match nothing: their objects would be stored unencrypted.
-    fn parse(name: &str) -> Result<Pattern, String> {
-        let (plural, group) = name.split_once('.').unwrap_or((name, ""));
-        let why = match (plural, group) {
-            _ if name.chars().any(char::is_uppercase) => "resource name should not contain capital letters",
-            _ if name == "*" => {
-                "use '*.' to encrypt all the resources from core API group or *.* to encrypt all resources"
-            }
-            (_, "events.k8s.io") => "events of events.k8s.io are stored in the core group: specify events",
-            (_, "extensions") => "'extensions' group has been removed and cannot be used for encryption",
-            ("apiserveripinfo" | "serviceipallocations" | "servicenodeportallocations", "") => {
-                "resources which do not have REST API/s cannot be encrypted"
-            }
-            (plural, "*") if plural != "*" => {
-                "encrypting the same resource across groups is not supported: specify its group"
-            }
-            _ => return Ok(Pattern { plural: plural.to_owned(), group: group.to_owned() }),
-        };
-        Err(format!("{name:?}: {why}"))
-    }
-
-    fn covers(&self, plural: &str, group: &str) -> bool {
-        (self.plural == "*" || self.plural == plural) && (self.group == "*" || self.group == group)
-    }
-}
-
-impl fmt::Display for Pattern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let dot = if self.group.is_empty() && self.plural != "*" { "" } else { "." };
-        write!(f, "{}{dot}{}", self.plural, self.group)
-    }
 }
 
 impl Encryption {
@@ -80,61 +32,12 @@ impl Encryption {
     }
 
     fn parse(file: &str) -> Result<Encryption, String> {
-        let config = yaml::read(file.as_bytes())?;
-        if text(&config, "kind") != KIND || text(&config, "apiVersion") != "apiserver.config.k8s.io/v1" {
-            return Err(format!("it is not an {KIND} (apiserver.config.k8s.io/v1)"));
+        let (mut encryption, mut plugins) = (Encryption::default(), BTreeMap::new());
+        for (pattern, providers) in Config::parse(file)?.rules {
+            let providers = providers.into_iter().map(|provider| Provider::new(provider, &mut plugins));
+            encryption.rules.push((pattern, Arc::new(Cipher::new(providers.collect::<Result<_, _>>()?))));
         }
-        check_fields(&config, &["kind", "apiVersion", "resources"])?;
-        let mut encryption = Encryption::default();
-        for (index, rule) in list(&config, "resources").iter().enumerate() {
-            encryption.add(rule).map_err(|why| format!("resources[{index}]: {why}"))?;
-        }
-        let plugins = encryption.plugins().envelopes;
-        if let Some([twice, _]) = plugins.array_windows().find(|[one, next]| one.name == next.name) {
-            return Err(format!(
-                "two kms providers have the name {:?}: list that provider's resources in one rule",
-                twice.name
-            ));
-        }
-        if encryption.rules.is_empty() { Err("it lists no resources".to_owned()) } else { Ok(encryption) }
-    }
-
-    /// Adds a rule. If an earlier rule names the same resource, the new providers are appended to that rule's
-    /// providers.
-    fn add(&mut self, rule: &Value) -> Result<(), String> {
-        check_fields(rule, &["resources", "providers"])?;
-        let names = list(rule, "resources")
-            .iter()
-            .map(|name| name.as_str().ok_or_else(|| format!("{name} is not a resource name")));
-        let patterns = names.map(|name| Pattern::parse(name?)).collect::<Result<Vec<_>, String>>()?;
-        let mut providers = Vec::new();
-        for (index, provider) in list(rule, "providers").iter().enumerate() {
-            providers.extend(Provider::read(provider).map_err(|why| format!("providers[{index}]: {why}"))?);
-        }
-        if patterns.is_empty() || providers.is_empty() {
-            return Err("a rule needs resources and providers".to_owned());
-        }
-        for (index, pattern) in patterns.iter().enumerate() {
-            let Pattern { plural, group } = pattern;
-            if let Some(other) = patterns[index + 1..]
-                .iter()
-                .find(|other| other.covers(plural, group) || pattern.covers(&other.plural, &other.group))
-            {
-                return Err(format!("\"{pattern}\" and \"{other}\" overlap: leave out one of them"));
-            }
-            if let Some((wildcard, _)) =
-                self.rules.iter().find(|(known, _)| known.plural == "*" && known.covers(plural, group))
-            {
-                return Err(format!(
-                    "resource \"{pattern}\" is masked by earlier rule \"{wildcard}\": put this rule first"
-                ));
-            }
-            match self.rules.iter_mut().find(|(known, _)| known == pattern) {
-                Some((_, cipher)) => cipher.set([&cipher.providers()[..], &providers].concat()),
-                None => self.rules.push((pattern.clone(), Arc::new(Cipher::new(providers.clone())))),
-            }
-        }
-        Ok(())
+        Ok(encryption)
     }
 
     /// Takes the providers of a changed file. Open watches and cached objects use them at once.

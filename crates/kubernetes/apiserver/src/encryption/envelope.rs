@@ -15,17 +15,12 @@ use std::{
 
 use cipher::{KeyBytes, WrapError, WrappedKey};
 use crypto::hkdf::{HKDF_SHA256, Prk};
-use golang::duration;
 use keysource::Kms;
-use kube_access::files::check_fields;
-use kube_json::Value;
-use kube_model::object::text;
+use kube_encryption::{Mode, fill_randomly};
 use os::IgnorePoison;
 use prost::Message;
 use telemetry::log;
 use tokio::sync::{Notify, watch};
-
-use super::modes::{Mode, fill_randomly};
 
 /// How long a seed may be used for encryption after the plugin last confirmed its key, as in Kubernetes.
 const CONFIRMED_FOR: Duration = Duration::from_secs(180);
@@ -126,25 +121,13 @@ impl fmt::Debug for Envelope {
 }
 
 impl Envelope {
-    /// Reads the settings of the provider. The plugin is not called yet.
-    pub(super) fn read(settings: &Value) -> Result<Envelope, String> {
-        check_fields(settings, &["apiVersion", "name", "endpoint", "timeout", "cachesize"])?;
-        let name = text(settings, "name");
-        let endpoint = text(settings, "endpoint");
-        if text(settings, "apiVersion") != "v2" {
+    /// The plugin is not called yet.
+    pub(super) fn of(settings: &kube_encryption::Kms) -> Result<Envelope, String> {
+        let kube_encryption::Kms { is_v2, name, endpoint, timeout } = settings;
+        if !is_v2 {
             return Err("kms needs apiVersion: v2; version 1 of the protocol is not supported".to_owned());
         }
-        if !settings["cachesize"].is_null() {
-            return Err("cachesize is not supported in v2: leave it out".to_owned());
-        }
-        if name.is_empty() || name.contains(':') {
-            return Err("kms needs a name without colons".to_owned());
-        }
-        let timeout = if settings["timeout"].is_null() { "3s" } else { text(settings, "timeout") };
-        let timeout = duration::parse_length(timeout)
-            .filter(|time| !time.is_zero())
-            .ok_or("the kms timeout must be a duration such as 3s")?;
-        let plugin = Kms::new(endpoint, timeout).ok().filter(|_| endpoint.starts_with("unix://"));
+        let plugin = Kms::new(endpoint, *timeout).ok().filter(|_| endpoint.starts_with("unix://"));
         Ok(Envelope::new(
             name,
             Box::new(plugin.ok_or("the endpoint of kms must be a Unix socket: unix:///PATH")?),

@@ -104,7 +104,7 @@ fn rules(rules: &[(&str, &str)]) -> Result<Encryption, String> {
         .map(|(names, providers)| format!("{{resources: [{names}], providers: [{providers}]}}"))
         .collect();
     let text = format!(
-        "{{kind: {KIND}, apiVersion: apiserver.config.k8s.io/v1, resources: [{}]}}",
+        "{{kind: EncryptionConfiguration, apiVersion: apiserver.config.k8s.io/v1, resources: [{}]}}",
         rules.join(", ")
     );
     Encryption::parse(&text)

@@ -19,21 +19,26 @@ const BLOCK: usize = 16;
 const WRONG_LENGTH: &str = "the key has the wrong length";
 const CUT_OFF: &str = "it is cut off";
 
+/// A cipher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mode {
+pub enum Mode {
+    /// AES in CBC mode, which notices no changes.
     Cbc,
     /// The only mode that binds a value to its key in the store.
     Gcm,
+    /// XSalsa20 with Poly1305.
     Secretbox,
 }
 
-pub(super) fn fill_randomly(bytes: &mut [u8]) -> Result<(), &'static str> {
+/// # Errors
+/// When the system's random number generator fails.
+pub fn fill_randomly(bytes: &mut [u8]) -> Result<(), &'static str> {
     SystemRandom::new().fill(bytes).map_err(|_| "the system's random number generator failed")
 }
 
 impl Mode {
     /// The allowed lengths of a secret.
-    pub(super) fn secret_lengths(self) -> &'static [usize] {
+    pub(crate) fn secret_lengths(self) -> &'static [usize] {
         if self == Mode::Secretbox { &[32] } else { &[16, 24, 32] }
     }
 
@@ -46,7 +51,10 @@ impl Mode {
     }
 
     /// `store_key` is the key in the store.
-    pub(super) fn seal(self, secret: &[u8], store_key: &[u8], plain: &[u8]) -> Result<Vec<u8>, &'static str> {
+    ///
+    /// # Errors
+    /// When the system's random number generator fails.
+    pub fn seal(self, secret: &[u8], store_key: &[u8], plain: &[u8]) -> Result<Vec<u8>, &'static str> {
         let mut sealed = vec![0; self.nonce_length()];
         fill_randomly(&mut sealed)?;
         sealed.extend(self.apply(
@@ -58,12 +66,9 @@ impl Mode {
         Ok(sealed)
     }
 
-    pub(super) fn open(
-        self,
-        secret: &[u8],
-        store_key: &[u8],
-        sealed: &[u8],
-    ) -> Result<Vec<u8>, &'static str> {
+    /// # Errors
+    /// When the value has another secret, or is damaged.
+    pub fn open(self, secret: &[u8], store_key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, &'static str> {
         let (nonce, msg) = sealed.split_at_checked(self.nonce_length()).ok_or(CUT_OFF)?;
         self.apply(Direction::Decrypt, secret, nonce, Payload { msg, aad: store_key })
     }
