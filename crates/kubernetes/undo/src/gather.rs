@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use advice::local;
 use backup::{
+    history::{Change, Event, Since, Version},
     past::State,
-    undo::{deletions::with_dependents, not_in_history, range_of},
+    undo::{History, deletions::with_dependents, not_in_history, range_of},
 };
 use batch::Read;
 use bytes::Bytes;
@@ -13,11 +14,14 @@ use client::{Client, Pages, Reason, prefix_end};
 use kube_json::Value;
 use kube_model::{catalog::Catalog, object::text};
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
+use types::KeyRange;
 
 use crate::{
     error::Error,
     objects::{ADDRESSES, CLAIMS, DEFINITIONS, Object, SERVICES, kind_of, split},
-    selection::Selection,
+    plan::{Obstacle, Outcome},
+    selection::{HELM, Selection},
+    server::ApiServer,
 };
 
 const PAGE_KEYS: i64 = 128;
@@ -29,6 +33,8 @@ const OBJECT_BYTES: usize = 16 << 10;
 pub struct Reader<'a> {
     /// The cluster.
     pub client: &'a Client,
+    /// The server that has stored them.
+    pub server: &'a ApiServer,
     /// A state that is read in place of the cluster.
     pub stored: Option<&'a State>,
     /// The revision at which the cluster is read; 0 for the newest.
@@ -40,8 +46,8 @@ pub struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Reads the present.
     #[must_use]
-    pub fn live(client: &'a Client, root: &'a str) -> Reader<'a> {
-        Reader { client, stored: None, revision: 0, root }
+    pub fn live(client: &'a Client, server: &'a ApiServer, root: &'a str) -> Reader<'a> {
+        Reader { client, server, stored: None, revision: 0, root }
     }
 
     pub(crate) fn key(&self, id: &str) -> Bytes {
@@ -61,28 +67,42 @@ impl<'a> Reader<'a> {
 
     pub(crate) async fn get(&self, key: Bytes) -> Result<Option<Object>, Error> {
         let mut reply = self.range(pb::RangeRequest { key, ..Default::default() }).await?;
-        Ok(reply.kvs.pop().map(|pair| Object::new(self.root, pair)))
+        Ok(reply.kvs.pop().map(|pair| self.decode(pair)))
+    }
+
+    fn decode(&self, pair: KeyValue) -> Object {
+        self.server.object(self.root, pair)
     }
 
     /// The objects whose keys continue the root with a prefix.
     pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
-        let range = range_of(&self.key(prefix));
-        let request = pb::RangeRequest { key: range.key, range_end: range.end, ..Default::default() };
-        let (mut pages, mut objects) = (Pages::new(request, PAGE_KEYS), Vec::new());
-        while let Some(request) = pages.request() {
-            let pairs = pages.hear(self.range(request).await?);
-            objects.extend(pairs.into_iter().map(|pair| Object::new(self.root, pair)));
-        }
+        let mut objects = Vec::new();
+        self.visit(prefix, &mut |pair| objects.push(self.decode(pair))).await?;
         Ok(objects)
     }
 
-    /// The objects in a namespace. The resources are found from the keys, so that unknown ones are included.
-    async fn contents(&self, namespace: &str) -> Result<Vec<Object>, Error> {
+    /// Pairs with a lease, such as Events, are skipped.
+    async fn visit(&self, prefix: &str, visit: &mut dyn FnMut(KeyValue)) -> Result<(), Error> {
+        let range = range_of(&self.key(prefix));
+        let request = pb::RangeRequest { key: range.key, range_end: range.end, ..Default::default() };
+        let mut pages = Pages::new(request, PAGE_KEYS);
+        while let Some(request) = pages.request() {
+            pages
+                .hear(self.range(request).await?)
+                .into_iter()
+                .filter(|pair| pair.lease == 0)
+                .for_each(&mut *visit);
+        }
+        Ok(())
+    }
+
+    /// Visits the objects in a namespace, or all. The resources are found from the keys, so that unknown ones are included.
+    async fn contents(&self, namespace: Option<&str>, visit: &mut dyn FnMut(KeyValue)) -> Result<(), Error> {
+        let Some(namespace) = namespace else { return self.visit("", visit).await };
         let range = range_of(self.root.as_bytes());
         let (key, range_end) = (range.key, range.end);
         let mut request =
             pb::RangeRequest { key, range_end, limit: 1, keys_only: true, ..Default::default() };
-        let mut objects = Vec::new();
         while let Some(first) = self.range(request.clone()).await?.kvs.pop() {
             let id = String::from_utf8_lossy(first.key.get(self.root.len()..).unwrap_or_default());
             let (path, rest) = split(&id);
@@ -92,12 +112,11 @@ impl<'a> Reader<'a> {
                 continue;
             }
             if rest.contains('/') {
-                objects.extend(self.list(&format!("{path}/{namespace}/")).await?);
+                self.visit(&format!("{path}/{namespace}/"), visit).await?;
             }
             request.key = prefix_end(&prefix).into();
         }
-        objects.retain(|object| object.pair.lease == 0);
-        Ok(objects)
+        Ok(())
     }
 }
 
@@ -105,21 +124,35 @@ impl Selection {
     /// Learns the short names of the cluster's custom resources.
     ///
     /// # Errors
-    /// `Store`; `Refused` if the namespace is still being deleted.
-    pub async fn resolve(&mut self, client: &Client) -> Result<(), Error> {
-        let root = self.root.clone();
-        let live = Reader::live(client, &root);
-        if live.get(self.namespace_key()).await?.is_some_and(|namespace| namespace.is_deleting()) {
-            let name = &self.namespace;
+    /// `Store`.
+    pub async fn learn_names(&mut self, client: &Client, server: &ApiServer) -> Result<(), Error> {
+        if self.items.iter().any(|item| item.path.is_none()) {
+            let definitions =
+                Reader::live(client, server, &server.root).list(&format!("{DEFINITIONS}/")).await?;
+            definitions.iter().for_each(|definition| self.learn(definition));
+        }
+        Ok(())
+    }
+
+    /// Prepares the selection for an undo.
+    ///
+    /// # Errors
+    /// `Store`; `Invalid` if it lacks a namespace; `Refused` if the namespace is still being deleted.
+    pub async fn resolve(&mut self, client: &Client, server: &ApiServer) -> Result<(), Error> {
+        self.learn_names(client, server).await?;
+        let Some((key, name)) = self.namespace_key().zip(self.namespace.as_ref()) else {
+            return self.items.iter().find(|item| item.is_namespaced == Some(true)).map_or(Ok(()), |item| {
+                let what = format!("--resource {} needs --namespace", item.text);
+                Err(Error::Invalid { what, next: String::new() })
+            });
+        };
+        if Reader::live(client, server, &self.root).get(key).await?.is_some_and(|own| own.is_deleting()) {
             return Err(Error::refused(
                 format!(
                     "the namespace {name} is still being deleted, and so would be whatever returns into it"
                 ),
                 format!("again after `kubectl wait --for=delete namespace/{name}`"),
             ));
-        }
-        if !self.items.is_empty() {
-            live.list(&format!("{DEFINITIONS}/")).await?.iter().for_each(|definition| self.learn(definition));
         }
         Ok(())
     }
@@ -129,16 +162,13 @@ impl Selection {
     /// # Errors
     /// `Refused`.
     pub fn check_readable(&self, wanted: &[Wanted]) -> Result<(), Error> {
-        let key = self.namespace_key();
+        let Some((key, name)) = self.namespace_key().zip(self.namespace.as_ref()) else { return Ok(()) };
         if wanted.iter().any(|wanted| wanted.object.pair.key == key && !wanted.object.is_readable()) {
             let server =
                 local!("apiserver --from BACKUP --write-kubeconfig FILE --encryption-provider-config FILE");
             return Err(Error::refused(
-                format!(
-                    "the namespace {} cannot be read: the API server may encrypt all resources",
-                    self.namespace
-                ),
-                format!("kubectl with `{server}`, to copy the objects"),
+                format!("the namespace {name} cannot be read: the API server may encrypt all resources"),
+                format!("--encryption-provider-config; or kubectl with `{server}`, to copy the objects"),
             ));
         }
         Ok(())
@@ -150,40 +180,56 @@ impl Selection {
     /// # Errors
     /// `Store`; `Refused` if that state lacks the namespace or a named resource.
     pub async fn at(&self, earlier: Reader<'_>) -> Result<(Vec<Wanted>, Vec<Object>), Error> {
-        let name = &self.namespace;
-        let namespace = earlier.get(self.namespace_key()).await?.ok_or_else(|| {
-            let next = "another --at or --revision; or --etcd-prefix, if the API server has one";
-            Error::refused(format!("there was no namespace {name} at that moment"), next)
-        })?;
-        if namespace.is_deleting() {
-            return Err(Error::refused(
-                format!("the namespace {name} was already being deleted at that moment"),
-                "an earlier --at or --revision; without them, the moment before the deletion is found",
-            ));
+        let (live, namespace) =
+            (Reader::live(earlier.client, earlier.server, &self.root), self.namespace.as_deref());
+        let mut objects = Vec::new();
+        if let Some((key, name)) = self.namespace_key().zip(namespace) {
+            let object = earlier.get(key.clone()).await?.ok_or_else(|| {
+                let next = "another --at or --revision; or --etcd-prefix, if the API server has one";
+                Error::refused(format!("there was no namespace {name} at that moment"), next)
+            })?;
+            if object.is_deleting() {
+                return Err(Error::refused(
+                    format!("the namespace {name} was already being deleted at that moment"),
+                    "an earlier --at or --revision; without them, the moment before the deletion is found",
+                ));
+            }
+            objects.extend((self.names(&key) || live.get(key).await?.is_none()).then_some(object));
         }
-        let mut objects = earlier.contents(name).await?;
-        let keys: BTreeSet<Bytes> = objects.iter().map(|object| object.pair.key.clone()).collect();
-        let mut created = Reader::live(earlier.client, &self.root).contents(name).await?;
-        created.retain(|object| !keys.contains(&object.pair.key) && self.names(&object.pair.key));
-        let all = || keys.iter().chain(created.iter().map(|object| &object.pair.key));
+        // Dependents can be anywhere, and all objects would not fit into memory. So they are read twice.
+        let (mut links, mut created) = (BTreeMap::new(), Vec::new());
+        let names_release = self.items.iter().any(|item| item.word == HELM);
+        let mut note = |pair: KeyValue| {
+            let (key, mut own) = (Bytes::copy_from_slice(&pair.key), earlier.decode(pair).links());
+            own.release.take_if(|_| !names_release);
+            links.insert(key, own);
+        };
+        earlier.contents(namespace, &mut note).await?;
+        let is_created = |key: &Bytes| !links.contains_key(key) && self.names(key);
+        live.contents(namespace, &mut |pair| {
+            created.extend(is_created(&pair.key).then(|| live.decode(pair)));
+        })
+        .await?;
+        let all = || links.keys().chain(created.iter().map(|object| &object.pair.key));
         if let Some(item) = self.items.iter().find(|item| !all().any(|key| self.is_named_by(item, key))) {
             return Err(Error::refused(
-                format!("the namespace {name} had no {:?} at that moment", item.text),
-                "the same command without --resource and with --dry-run lists what differs",
+                format!("there was no {:?} at that moment", item.text),
+                "another moment, or another name; `history` shows which objects have changed",
             ));
         }
-        let addresses: Vec<String> = objects.iter().flat_map(Object::addresses).collect();
-        for address in addresses {
-            objects.extend(earlier.get(namespace.key_of(&[ADDRESSES, &address])).await?);
+        let items = Vec::from_iter(links.iter().map(|(key, links)| (&key[..], Some(links))));
+        let reached = links.keys().zip(with_dependents(&items, &|key| self.names(key)));
+        let selected: BTreeSet<&Bytes> = reached.filter_map(|(key, is)| is.then_some(key)).collect();
+        let mut add =
+            |pair: KeyValue| objects.extend(selected.contains(&pair.key).then(|| earlier.decode(pair)));
+        earlier.contents(namespace, &mut add).await?;
+        for address in Vec::from_iter(objects.iter().flat_map(Object::addresses)) {
+            objects.extend(earlier.get(earlier.key(&format!("{ADDRESSES}/{address}"))).await?);
         }
-        let links: Vec<_> = objects.iter().map(Object::links).collect();
-        let items: Vec<_> =
-            objects.iter().zip(&links).map(|(one, links)| (&one.pair.key[..], Some(links))).collect();
-        let is_selected = with_dependents(&items, &|key| self.names(key));
-        let selected = objects.into_iter().zip(is_selected).filter_map(|(object, is)| is.then_some(object));
-        let wanted =
-            selected.chain([namespace]).map(|object| Wanted { object, survives: false, shown: None });
-        Ok((wanted.collect(), created))
+        Ok((
+            objects.into_iter().map(|object| Wanted { object, survives: false, shown: None }).collect(),
+            created,
+        ))
     }
 }
 
@@ -210,6 +256,8 @@ pub struct States {
     pub(crate) located: BTreeSet<String>,
     /// Objects that were created since.
     pub(crate) created: Vec<Object>,
+    /// The Jobs and Pods that must not run again.
+    pub(crate) ended: BTreeMap<Bytes, Outcome>,
 }
 
 impl States {
@@ -217,12 +265,17 @@ impl States {
     ///
     /// # Errors
     /// `Store`.
-    pub async fn gather(client: &Client, wanted: Vec<Wanted>, created: Vec<Object>) -> Result<States, Error> {
+    pub async fn gather(
+        client: &Client,
+        server: &ApiServer,
+        wanted: Vec<Wanted>,
+        created: Vec<Object>,
+    ) -> Result<States, Error> {
         let wanted = wanted.into_iter().map(|wanted| (wanted.object.pair.key.clone(), wanted)).collect();
         let mut states = States { wanted, created, ..States::default() };
         let own =
             states.wanted.iter().map(|(key, wanted)| (key.clone(), wanted.object.root.clone())).collect();
-        states.read(client, own).await?;
+        states.read(client, server, own).await?;
 
         let catalog = Catalog::built_in();
         // The paths of the kinds of owners, by the root, the group and the kind.
@@ -245,7 +298,7 @@ impl States {
             lists.extend((object.path() == SERVICES).then_some((&object.root, SERVICES)));
         }
         for (root, path) in lists {
-            for object in Reader::live(client, root).list(&format!("{path}/")).await? {
+            for object in Reader::live(client, server, root).list(&format!("{path}/")).await? {
                 if let Some((plural, group)) = object.name().split_once('.').filter(|_| path == DEFINITIONS) {
                     let kind = object.text("spec.names.kind").to_owned();
                     paths.insert((root.clone(), group.to_owned(), kind), format!("{group}/{plural}"));
@@ -274,9 +327,57 @@ impl States {
             }
             others.extend(keys.into_iter().map(|key| (key, object.root.clone())));
         }
+        let objects = states.wanted.values().map(|wanted| &wanted.object);
+        others.extend(objects.filter_map(|object| Some((object.service()?, object.root.clone()))));
         others.retain(|key, _| !states.wanted.contains_key(key));
-        states.read(client, others).await?;
+        states.read(client, server, others).await?;
         Ok(states)
+    }
+
+    /// Finds out whether the missing Jobs and Pods that were running at a revision have finished since. Without a history,
+    /// they all may have.
+    ///
+    /// # Errors
+    /// Those of the history.
+    pub async fn follow<H: History>(
+        &mut self,
+        history: Option<&mut H>,
+        server: &ApiServer,
+        revision: i64,
+    ) -> Result<(), H::Error> {
+        let (mut open, mut ranges) = (BTreeMap::new(), BTreeMap::new());
+        for (key, Wanted { object, .. }) in &self.wanted {
+            if object.is_unfinished() && !self.live.contains_key(key) {
+                open.insert(key, &object.root);
+                ranges.entry((&object.root, object.path())).or_insert((key, key)).1 = key;
+                self.ended.insert(key.clone(), Obstacle::MayHaveFinished.into());
+            }
+        }
+        let Some(history) = history else { return Ok(()) };
+        for (first, last) in ranges.into_values() {
+            let mut has_gap = false;
+            let mut note = |event| {
+                has_gap |= matches!(event, Event::Gap { last, .. } if last > revision);
+                let Event::Version(Version { pair, change, .. }) = event else { return Ok(()) };
+                let Some(root) = open.get(&pair.key).filter(|_| pair.mod_revision > revision) else {
+                    return Ok(());
+                };
+                let object = server.object(root, pair);
+                let key = &object.pair.key;
+                match change {
+                    // A Pod that is deleted fails.
+                    Change::Written if !object.has_finished() || object.is_deleting() => return Ok(()),
+                    Change::Written => _ = self.ended.insert(key.clone(), Outcome::Finished),
+                    Change::Deleted if !has_gap => _ = self.ended.remove(key),
+                    Change::Deleted | Change::Vanished => {}
+                }
+                open.remove(key);
+                Ok(())
+            };
+            let range = KeyRange::new(first.clone(), [&last[..], &[0]].concat());
+            history.read(&range, Since::Revision(revision + 1), &mut note).await?;
+        }
+        Ok(())
     }
 
     /// Whether a key that existed beside an earlier object has been deleted since, even if it exists again.
@@ -285,7 +386,12 @@ impl States {
     }
 
     /// Reads some keys, each with its root.
-    async fn read(&mut self, client: &Client, keys: BTreeMap<Bytes, String>) -> Result<(), Error> {
+    async fn read(
+        &mut self,
+        client: &Client,
+        server: &ApiServer,
+        keys: BTreeMap<Bytes, String>,
+    ) -> Result<(), Error> {
         let keys = Vec::from_iter(keys);
         let mut parts = vec![&keys[..]];
         while let Some(part) = parts.pop() {
@@ -293,7 +399,7 @@ impl States {
                 .iter()
                 .map(|(key, root)| Ok((root, Read { key: key.clone(), value_bytes: Some(OBJECT_BYTES) })));
             let note = |root: &String, pair: Option<KeyValue>| {
-                self.live.extend(pair.map(|pair| (pair.key.clone(), Object::new(root, pair))));
+                self.live.extend(pair.map(|pair| (pair.key.clone(), server.object(root, pair))));
                 Ok::<(), client::Error>(())
             };
             match batch::read(client, reads, note).await {

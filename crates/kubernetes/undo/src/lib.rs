@@ -2,19 +2,28 @@
 //!
 //! `backup::undo` finds the earlier versions, with [`Object::links`] for the cascade of a deletion, and with a
 //! [`Selection`] for a namespace. [`States::gather`] reads what they meet in the cluster. [`Plan::new`] decides what is
-//! written and in which order, and [`Plan::write`] does it.
+//! written and in which order, and [`Plan::write`] does it. [`ApiServer::check`] says what the API server may be unable
+//! to read. [`Summary`] shows in a history what has changed.
 
+mod difference;
 mod error;
 mod gather;
 mod objects;
 mod plan;
+mod readable;
 mod selection;
+mod server;
+mod summary;
 mod write;
 
 pub use self::{
+    difference::Field,
     error::Error,
     gather::{Reader, States, Wanted},
-    objects::{DEFINITIONS, Object, encode, split},
+    objects::{Object, encode},
     plan::{Obstacle, Outcome, Plan, Request, Step},
+    readable::{Findings, Needs, Store},
     selection::Selection,
+    server::ApiServer,
+    summary::{ObjectChange, ObjectEvent, Summary},
 };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use backup::{Time, undo::deletions::Links};
 use bytes::Bytes;
+use kube_encryption::Key;
 use kube_json::Value;
 use kube_model::{
     catalog::{Catalog, split_api_version},
@@ -13,8 +14,10 @@ use kube_model::{
 };
 use proto::mvccpb::KeyValue;
 
+use crate::plan::reversible;
+
 /// The path of the CRDs.
-pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
+pub(crate) const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
 pub(crate) const NAMESPACES: &str = "namespaces";
 pub(crate) const SERVICES: &str = "services/specs";
 pub(crate) const ENDPOINTS: &str = "services/endpoints";
@@ -23,17 +26,38 @@ pub(crate) const ADDRESSES: &str = "ipaddresses";
 pub(crate) const PODS: &str = "pods";
 pub(crate) const CLAIMS: &str = "persistentvolumeclaims";
 pub(crate) const VOLUMES: &str = "persistentvolumes";
-/// The first bytes of an object in protobuf.
-const PROTOBUF: &[u8] = b"k8s\0";
+pub(crate) const JOBS: &str = "jobs";
+pub(crate) const SECRETS: &str = "secrets";
+/// These only record what runs or has happened.
+pub(crate) const RECORDS: [&str; 5] = ["events", "leases", "ranges", "masterleases", "peerserverleases"];
+/// Helm keeps each version of a release in a Secret with this, the release's name, `.v` and a number as its name.
+const RELEASE: &str = "sh.helm.release.v1.";
+/// The first bytes of an object in protobuf, and in CBOR.
+pub(crate) const PROTOBUF: &[u8] = b"k8s\0";
+pub(crate) const CBOR: &[u8] = b"\xd9\xd9\xf7";
 
 /// Splits a key without the API server's prefix into the path of its resource and the rest. A path has two segments if the first is an API group or
 /// `services`.
-pub fn split(id: &str) -> (&str, &str) {
+pub(crate) fn split(id: &str) -> (&str, &str) {
     let Some((first, rest)) = id.split_once('/') else { return (id, "") };
     if !first.contains('.') && first != "services" {
         return (first, rest);
     }
     rest.split_once('/').map_or((id, ""), |(second, rest)| (&id[..=first.len() + second.len()], rest))
+}
+
+/// The Helm release of which a Secret with this name holds a version.
+pub(crate) fn release_of(name: &str) -> Option<&str> {
+    Some(name.strip_prefix(RELEASE)?.rsplit_once(".v")?.0)
+}
+
+/// `None` if a value is encrypted, damaged, or of an unknown kind.
+pub(crate) fn decode(value: &[u8]) -> Option<Value> {
+    if value.starts_with(PROTOBUF) {
+        codec::read_stored(value).ok()
+    } else {
+        value.starts_with(b"{").then(|| json::value(value, DEPTH_MAX).ok()).flatten()
+    }
 }
 
 /// The group and the kind of an owner.
@@ -63,24 +87,26 @@ pub struct Object {
     pub(crate) pair: KeyValue,
     /// Null if it cannot be decoded, as when the API server has encrypted it.
     pub(crate) tree: Value,
+    /// The key that has decrypted it, and the plain value.
+    pub(crate) decrypted: Option<(Key, Bytes)>,
 }
 
 impl Object {
     /// Decodes a pair whose key begins with `root`.
-    #[must_use]
-    pub fn new(root: &str, pair: KeyValue) -> Object {
-        let tree = if pair.value.starts_with(PROTOBUF) {
-            codec::read_stored(&pair.value).ok()
-        } else {
-            pair.value.starts_with(b"{").then(|| json::value(&pair.value, DEPTH_MAX).ok()).flatten()
-        };
+    pub(crate) fn new(root: &str, pair: KeyValue) -> Object {
+        let tree = decode(&pair.value).unwrap_or_default();
         let id = String::from_utf8_lossy(pair.key.get(root.len()..).unwrap_or_default()).into_owned();
-        Object { root: root.to_owned(), id, pair, tree: tree.unwrap_or(Value::Null) }
+        Object { root: root.to_owned(), id, pair, tree, decrypted: None }
+    }
+
+    /// Gives it the revisions and the lease of its pair.
+    #[must_use]
+    pub fn with_pair(self, pair: KeyValue) -> Object {
+        Object { pair, ..self }
     }
 
     /// Whether it has the fields that every object has.
-    #[must_use]
-    pub fn has_type(&self) -> bool {
+    pub(crate) fn has_type(&self) -> bool {
         !self.text("kind").is_empty()
             && !self.text("apiVersion").is_empty()
             && self.tree["metadata"].is_object()
@@ -89,35 +115,90 @@ impl Object {
     /// How it takes part in a cascading deletion.
     #[must_use]
     pub fn links(&self) -> Links {
-        let parent = |part| self.text(&format!("spec.parentRef.{part}")).to_owned();
-        let service = match self.path() {
-            ENDPOINTS => Some(self.key_of(&[SERVICES, self.namespace(), self.name()])),
-            ADDRESSES if parent("resource") == "services" => {
-                Some(self.key_of(&[SERVICES, &parent("namespace"), &parent("name")]))
-            }
-            _ => None,
-        };
         // Secrets may be encrypted, and then their UIDs are not known.
         let secrets =
             self.owners().iter().filter(|owner| owner["apiVersion"] == "v1" && owner["kind"] == "Secret");
         let secrets = secrets.map(|owner| self.key_of(&["secrets", self.namespace(), text(owner, "name")]));
-        let is_derived = match self.path() {
-            PODS | SLICES => self.is_controlled(),
-            ADDRESSES => service.is_some(),
-            ENDPOINTS => self.tree["metadata"]["labels"].get("endpoints.kubernetes.io/managed-by").is_some(),
-            _ => false,
-        };
+        let release_key = |namespace: &str, name: &str| self.key_of(&[SECRETS, namespace, RELEASE, name]);
+        let release = self.release().map(|name| release_key(self.namespace(), name));
+        let annotation = |name: &str| self.tree["metadata"]["annotations"][name].as_str();
+        let installed_by = annotation("meta.helm.sh/release-namespace")
+            .zip(annotation("meta.helm.sh/release-name"))
+            .map(|(namespace, name)| release_key(namespace, name));
+        // Controllers delete Secrets, too, such as tokens and old versions of a release.
+        let is_users =
+            self.path() == DEFINITIONS || self.path() != SECRETS && reversible::is_listed(self.path());
+        let is_ownerless = self.owners().is_empty();
         Links {
             uid: self.uid().to_owned(),
             owners: self.owners().iter().map(|owner| text(owner, "uid").to_owned()).collect(),
-            containers: self.containers().chain(service).chain(secrets).collect(),
-            is_deleting: self.is_deleting(),
+            containers: (self.containers().chain(self.service()).chain(secrets))
+                .chain(installed_by)
+                .chain(release.clone())
+                .collect(),
+            release,
+            namespace: self.namespace_key().filter(|_| is_ownerless),
+            generation: number(&self.tree, "metadata.generation"),
+            is_deleting: self.is_deleting() || self.is_uninstalling(),
             deleted_at: self
                 .is_deleting()
                 .then(|| Time::parse(self.text("metadata.deletionTimestamp"), Time(0)).ok())
                 .flatten(),
-            is_derived,
+            is_derived: self.is_derived() || self.path() == JOBS && self.has_finished(),
+            is_deleted_by_users: is_users && is_ownerless && self.is_readable(),
         }
+    }
+
+    /// The key of the Service whose endpoints or address it holds.
+    pub(crate) fn service(&self) -> Option<Bytes> {
+        let parent = |part: &str| self.text(&format!("spec.parentRef.{part}"));
+        match self.path() {
+            ENDPOINTS => Some(self.key_of(&[SERVICES, self.namespace(), self.name()])),
+            ADDRESSES if parent("resource") == "services" => {
+                Some(self.key_of(&[SERVICES, parent("namespace"), parent("name")]))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether a controller makes it from other objects and from what runs.
+    pub(crate) fn is_derived(&self) -> bool {
+        let has_label = |name: &str| self.tree["metadata"]["labels"].get(name).is_some();
+        match self.path() {
+            PODS | SLICES => self.is_controlled(),
+            ADDRESSES => self.service().is_some(),
+            ENDPOINTS => has_label("endpoints.kubernetes.io/managed-by"),
+            "apiregistration.k8s.io/apiservices" => has_label("kube-aggregator.kubernetes.io/automanaged"),
+            "volumeattachments" => true,
+            _ => false,
+        }
+    }
+
+    /// Whether it is a Job, or a Pod of its own, that is meant to run only once, and has not finished.
+    pub(crate) fn is_unfinished(&self) -> bool {
+        let ends = || ["Never", "OnFailure"].contains(&self.text("spec.restartPolicy"));
+        (self.path() == JOBS || self.path() == PODS && !self.is_controlled() && ends())
+            && !self.has_finished()
+    }
+
+    /// For a Job or a Pod.
+    pub(crate) fn has_finished(&self) -> bool {
+        let is_final = |condition: &Value| {
+            ["Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"].contains(&text(condition, "type"))
+                && condition["status"] == "True"
+        };
+        ["Succeeded", "Failed"].contains(&self.text("status.phase"))
+            || list(&self.tree, "status.conditions").iter().any(is_final)
+    }
+
+    /// The name of the Helm release of which it holds a version.
+    pub(crate) fn release(&self) -> Option<&str> {
+        release_of(self.name()).filter(|_| self.path() == SECRETS)
+    }
+
+    /// `helm uninstall` marks the release before it deletes anything.
+    pub(crate) fn is_uninstalling(&self) -> bool {
+        self.release().is_some() && self.text("metadata.labels.status") == "uninstalling"
     }
 
     /// The key of another object of the same API server. Empty parts are skipped.
@@ -186,6 +267,11 @@ impl Object {
         };
         let (group, plural) = self.path().split_once('/').filter(|(group, _)| is_custom(group))?;
         Some(self.key_of(&[DEFINITIONS, &format!("{plural}.{group}")]))
+    }
+
+    /// For a CRD. One object in a version that it lacks makes every list of the resource fail.
+    pub(crate) fn lacks_version(&self, version: &str) -> bool {
+        self.is_readable() && list(&self.tree, "spec.versions").iter().all(|own| text(own, "name") != version)
     }
 
     /// The keys of its Namespace and its CRD.

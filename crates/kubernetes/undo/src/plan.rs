@@ -6,6 +6,7 @@
 mod final_state;
 mod order;
 mod outcome;
+pub(crate) mod reversible;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -15,24 +16,33 @@ use std::{collections::BTreeMap, time::Duration};
 use backup::undo::{self, Action};
 use batch::Write;
 use bytes::Bytes;
+use kube_encryption::Key;
 use kube_model::{catalog::Catalog, clock::Moment, object::texts};
 
 pub use self::outcome::{Obstacle, Outcome};
 use self::{final_state::FinalState, rules::Verdict};
 use crate::{
+    difference::Field,
     gather::{States, Wanted},
     objects::{ADDRESSES, NAMESPACES, Object, SERVICES},
 };
+
+/// Like [`Key::seal`].
+type Seal = fn(&Key, &[u8], &[u8]) -> Result<Vec<u8>, &'static str>;
 
 /// What the user has asked for.
 #[derive(Clone, Copy)]
 pub struct Request<'a> {
     /// The kinds of differences to undo.
     pub actions: &'a [Action],
-    /// Whether keys were selected, and not a namespace. Objects that cannot be decoded are then written as they are.
+    /// Whether keys were selected, and not objects.
     pub is_by_key: bool,
+    /// Whether the objects are as they were just before their deletions, and not at one moment.
+    pub is_of_deletions: bool,
     /// The present time.
     pub now: Moment,
+    /// Encrypting takes random numbers.
+    pub seal: Seal,
     /// Why the API server may be unable to read a value; `None` if it can.
     pub refusal: &'a dyn Fn(&Write) -> Option<String>,
 }
@@ -44,6 +54,8 @@ pub struct Step {
     pub key: Bytes,
     /// Its kind, or else the path of its resource.
     pub kind: String,
+    /// Empty if it is in none.
+    pub namespace: String,
     /// Its name.
     pub name: String,
     /// What restores it.
@@ -52,6 +64,10 @@ pub struct Step {
     pub outcome: Outcome,
     /// The object, and the records of its addresses.
     pub puts: Vec<Write>,
+    /// The changes that it takes back.
+    pub fields: Vec<Field>,
+    /// Whether it could not be decoded, so that its owners and its finalizers are not known.
+    pub is_unread: bool,
     /// The finalizers of an object that returns.
     pub finalizers: Vec<String>,
     /// The number of its owners.
@@ -60,6 +76,7 @@ pub struct Step {
     pub(crate) requires: Vec<Bytes>,
     /// The object, if it is a Service that returns.
     pub(crate) service: Option<Object>,
+    pub(crate) root: String,
     pub(crate) is_controlled: bool,
 }
 
@@ -87,7 +104,7 @@ impl Plan {
         let mut kept = 0;
         let mut steps: Vec<(&Object, Step)> = Vec::new();
         // The record of an address is written with its Service.
-        let is_record = |object: &Object| object.path() == ADDRESSES && object.links().is_derived;
+        let is_record = |object: &Object| object.path() == ADDRESSES && object.is_derived();
         for (key, Wanted { object, .. }) in
             states.wanted.iter().filter(|(_, one)| !one.survives && !is_record(&one.object))
         {
@@ -95,12 +112,18 @@ impl Plan {
                 None => wants(Action::BringBack)
                     .then(|| (Action::BringBack, rules::bring_back(object, request, states, &mut taken))),
                 // A namespace that was created again takes the old objects.
-                Some(_) if object.path() == NAMESPACES && !request.is_by_key => None,
-                Some(live) => rules::compare(object, live, request),
+                Some(live)
+                    if object.path() == NAMESPACES && !request.is_by_key && live.uid() != object.uid() =>
+                {
+                    None
+                }
+                Some(live) => rules::compare(object, live, request, states),
             };
             match difference {
                 Some((action, verdict)) if wants(action) => {
-                    steps.push((object, new_step(object, action, verdict)));
+                    let live = states.live.get(key).filter(|_| verdict.is_ok());
+                    let fields = live.map_or_else(Vec::new, |live| rules::changes(object, live).1);
+                    steps.push((object, Step { fields, ..new_step(object, action, verdict) }));
                 }
                 Some((Action::ChangeBack, Ok(_))) => kept += 1,
                 _ => {}
@@ -109,13 +132,14 @@ impl Plan {
         let state = FinalState::settle(&mut steps, states, &catalog);
         for (object, step) in steps.iter_mut().filter(|(_, step)| step.outcome == Outcome::PENDING) {
             if step.action == Action::BringBack
-                && let Err(obstacle) = state.unlink(object, &mut step.puts[0])
+                && let Err(obstacle) = state.unlink(object, request, &mut step.puts[0])
             {
                 step.outcome = obstacle.into();
             }
         }
         for Wanted { object, .. } in states.wanted.values().filter(|wanted| wanted.survives) {
-            let verdict = states.live.get(&object.pair.key).and_then(|live| state.relink(object, live));
+            let verdict =
+                states.live.get(&object.pair.key).and_then(|live| state.relink(object, live, request));
             steps.extend(verdict.map(|verdict| (object, new_step(object, Action::ChangeBack, verdict))));
         }
         for object in
@@ -159,11 +183,15 @@ impl Step {
         Step {
             key: object.pair.key.clone(),
             kind: object.kind(catalog).to_owned(),
+            namespace: object.namespace().to_owned(),
             name: object.name().to_owned(),
             action,
             outcome,
             puts,
             finalizers: if returns { texts(&object.tree, "metadata.finalizers") } else { Vec::new() },
+            fields: Vec::new(),
+            is_unread: !object.is_readable(),
+            root: object.root.clone(),
             requires: Vec::new(),
             service: (returns && object.path() == SERVICES && object.is_readable()).then(|| object.clone()),
             owners: object.owners().len(),

@@ -17,13 +17,14 @@ use crate::{
     gather::Reader,
     objects::{Object, SERVICES, encode},
     plan::{Outcome, Plan, Step},
+    server::ApiServer,
 };
 
 /// The API server's bitmap of the node ports in use.
 const PORTS: &str = "ranges/servicenodeports";
 /// How often the bitmap is read again because the API server has changed it.
 const RESERVE_ATTEMPTS: usize = 20;
-/// The time that the garbage collector gets to disagree, before objects with owners are read again.
+/// The time that the garbage collector gets to disagree, before objects that may have owners are read again.
 const SETTLING: Duration = Duration::from_secs(1);
 
 impl Plan {
@@ -35,6 +36,7 @@ impl Plan {
     pub async fn write(
         &mut self,
         client: &Client,
+        server: &ApiServer,
         may_write: &dyn Fn(&[u8]) -> bool,
         report: &mut dyn FnMut(),
     ) -> Result<(), Error> {
@@ -43,7 +45,7 @@ impl Plan {
             services.entry(&service.root).or_default().push(service);
         }
         for (root, services) in services {
-            reserve(&Reader::live(client, root), client, &services, may_write).await?;
+            reserve(&Reader::live(client, server, root), client, &services, may_write).await?;
         }
         let mut waited = Duration::ZERO;
         for (delay, groups) in self.waves.clone() {
@@ -60,7 +62,7 @@ impl Plan {
                 let step = &mut self.steps[index];
                 // The owner's controller has used the delay.
                 if step.outcome == Outcome::Write(Conflict) && step.is_controlled && !delay.is_zero() {
-                    let live = Reader::live(client, "").get(step.key.clone()).await?;
+                    let live = Reader::live(client, server, &step.root).get(step.key.clone()).await?;
                     if live.is_some_and(|live| live.is_controlled()) {
                         step.outcome = Outcome::Recreated;
                     }
@@ -96,18 +98,23 @@ impl Plan {
     ///
     /// # Errors
     /// `Store`.
-    pub async fn verify(&self, client: &Client, lost: &mut dyn FnMut(&Step)) -> Result<(), Error> {
+    pub async fn verify(
+        &self,
+        client: &Client,
+        server: &ApiServer,
+        lost: &mut dyn FnMut(&Step),
+    ) -> Result<(), Error> {
         let is_checked = |step: &&Step| step.outcome == Outcome::Write(Written) && step.puts[0].lease == 0;
         let written = self.steps.iter().filter(is_checked);
-        if written.clone().any(|step| step.owners > 0) {
+        if written.clone().any(|step| step.owners > 0 || step.is_unread) {
             sleep(SETTLING).await;
         }
         let read = |step: &Step| Read {
             key: step.key.clone(),
             value_bytes: step.puts[0].value.as_ref().map(|value| value.len()),
         };
-        let check = |step, live: Option<KeyValue>| {
-            if live.is_none_or(|pair| Object::new("", pair).is_deleting()) {
+        let check = |step: &Step, live: Option<KeyValue>| {
+            if live.is_none_or(|pair| server.object(&step.root, pair).is_deleting()) {
                 lost(step);
             }
             Ok::<(), Error>(())

@@ -123,6 +123,7 @@ pub(crate) const STDIN: Bool = Bool("stdin");
 pub(crate) const TIMEOUT: Period = Period("timeout");
 pub(crate) const TO: Text = Text("to");
 pub(crate) const TTL_TEXT: Text = Text("ttl");
+pub(crate) const UNTIL: Text = Text("until");
 pub(crate) const USER: Text = Text("user");
 pub(crate) const VALUE_SIZE: Size = Size("value-size");
 pub(crate) const VOTER: Bool = Bool("voter");

@@ -3,11 +3,11 @@
 #[cfg_attr(not(feature = "kubernetes"), path = "kubernetes/objects/absent.rs")]
 mod objects;
 
-#[cfg(feature = "kubernetes")]
-pub(crate) use kube_undo::{DEFINITIONS, split};
 use proto::mvccpb::KeyValue;
 
 pub(crate) use self::objects::decode;
+#[cfg(feature = "kubernetes")]
+pub(crate) use self::objects::describe;
 use self::objects::{Object, Redactor};
 use crate::{
     context::Context,
@@ -21,16 +21,6 @@ use crate::{
 const PROTOBUF: &[u8] = b"k8s\0";
 /// The first bytes of an object in CBOR, in which kube-apiserver can store custom objects.
 const CBOR: &[u8] = b"\xd9\xd9\xf7";
-/// The first bytes of an object that the API server has encrypted.
-const SEALED: &[u8] = b"k8s:enc:";
-/// The usual end of an API server's prefix.
-pub(crate) const REGISTRY: &str = "/registry/";
-
-/// Whether a value has a binary format that only the API server writes.
-pub(crate) fn is_binary_object(value: &[u8]) -> bool {
-    value.starts_with(SEALED) || value.starts_with(PROTOBUF) || value.starts_with(CBOR)
-}
-
 /// Refuses a request in a build without the feature `kubernetes`.
 pub(crate) fn require(request: &str) -> Done {
     if cfg!(feature = "kubernetes") {

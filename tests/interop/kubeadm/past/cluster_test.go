@@ -1,4 +1,4 @@
-// Package past tests `mainstay apiserver --from` and `mainstay undo --namespace` with the programs of Kubernetes that
+// Package past tests `mainstay apiserver --from` and `mainstay undo` with the programs of Kubernetes that
 // ../install provides. It needs no node, and no root.
 package past
 
@@ -112,12 +112,12 @@ func (c *cluster) caughtUp() {
 }
 
 // startAPI starts an API server, "kube-apiserver" or "mainstay", and writes "config" for it.
-func (c *cluster) startAPI(program string) *starter.Process {
-	return c.startAPIWith(program, encryption)
+func (c *cluster) startAPI(program string, more ...string) *starter.Process {
+	return c.startAPIWith(program, encryption, more...)
 }
 
 // startAPIWith starts an API server with this encryption file.
-func (c *cluster) startAPIWith(program, encryption string) *starter.Process {
+func (c *cluster) startAPIWith(program, encryption string, more ...string) *starter.Process {
 	key := must(rsa.GenerateKey(rand.Reader, 2048))
 	c.write("accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
 	c.write("tokens.csv", token+",admin,admin,system:masters\n")
@@ -134,7 +134,7 @@ func (c *cluster) startAPIWith(program, encryption string) *starter.Process {
 	if program == "mainstay" {
 		flags = append([]string{"apiserver"}, flags...)
 	}
-	server := c.start(program, flags...)
+	server := c.start(program, append(flags, more...)...)
 	c.eventually(program, func() error { _, err := c.call("GET", "/readyz", ""); return err })
 	return server
 }

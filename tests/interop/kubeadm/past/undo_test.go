@@ -182,7 +182,7 @@ func undoNamespace(t *testing.T, server string) {
 	}
 	undo := []string{"undo", "--namespace=shop"}
 	fromBackup := append(undo, "--from=backup", "--key-file=backup.key")
-	c.fails("does not show when the namespace shop was deleted", "mainstay", undo...)
+	c.fails("shows no deletion of the namespace shop", "mainstay", undo...)
 
 	for round := range number("UNDO_ROUNDS", 2) {
 		c.remove("/api/v1/namespaces/shop")
@@ -224,7 +224,7 @@ func undoNamespace(t *testing.T, server string) {
 	revision := strings.TrimSpace(c.must("mainstay", "put", "mark", "", "-o", "name"))
 	c.mustCall("PATCH", "/apis/apps/v1/namespaces/shop/statefulsets/db", `{"spec": {"replicas": 0}}`)
 	c.mustCall("PATCH", "/api/v1/namespaces/shop/secrets/login", `{"data": {"password": "bm8="}}`)
-	if said := c.must("mainstay", append(undo, "--revision="+revision, "--yes")...); said != "0 objects brought back, 2 changed back\n" {
+	if said := c.must("mainstay", append(undo, "--revision="+revision, "--encryption-provider-config=encryption.yaml", "--yes")...); said != "0 objects brought back, 2 changed back\n" {
 		t.Error(said)
 	}
 	settles("two changes")

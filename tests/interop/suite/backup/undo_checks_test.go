@@ -1,6 +1,10 @@
 package backup
 
 import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -180,7 +184,7 @@ func TestUndoLeavesOwnKeys(t *testing.T) {
 	equal(t, len(u.keys("mainstay/removed/db4", "")), 1)
 }
 
-// TestUndoWritesOnlyReadableObjects has the stored forms of all providers, of which only the names count.
+// TestUndoWritesOnlyReadableObjects has the stored forms of all providers.
 func TestUndoWritesOnlyReadableObjects(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
@@ -206,29 +210,37 @@ func TestUndoWritesOnlyReadableObjects(t *testing.T) {
 			u.run(0, append(undo, "--assume-readable="+c.word)...)
 			equal(t, u.value(secret), c.old)
 		}
-		// It is changed back only while another object has the old key.
+		// It returns while another object has the old key. What cannot be decoded is never changed back.
 		u.put(secret, c.old, 0)
 		undo := append([]string{"undo", u.revision(), "--yes"}, forms[1]...)
 		u.put(secret, c.new, 0)
 		u.says(4, `"outcome":"unreadable"`, append(undo, "-o", "jsonl")...)
 		u.put(other+"2", c.old, 0)
-		u.says(0, "1 changed back", undo...)
+		u.says(4, "it cannot be checked", undo...)
+		u.delete(secret, "")
+		u.says(0, "1 key brought back", undo...)
 		u.delete(other+"2", "")
 	}
 
 	// No Secret is left as evidence.
-	u.put(secret, "k8s:enc:aescbc:v1:a:\xf0", 0)
+	key, plain := []byte("sixteen letters!"), []byte(object("Secret", "login", ""))
+	plain = append(plain, bytes.Repeat([]byte{byte(16 - len(plain)%16)}, 16-len(plain)%16)...)
+	block, err := aes.NewCipher(key)
+	u.must(nil, err)
+	sealed := make([]byte, 16+len(plain))
+	cipher.NewCBCEncrypter(block, sealed[:16]).CryptBlocks(sealed[16:], plain)
+	u.put(secret, "k8s:enc:aescbc:v1:a:"+string(sealed), 0)
 	undo := append([]string{"undo", u.revision(), "--yes"}, forms[1]...)
 	u.delete("/blue/registry/secrets/", "/blue/registry/secrets0")
 	u.says(4, "no object of its resource is left", undo...)
 	file := func(name string) []string {
 		path := filepath.Join(t.TempDir(), "encryption.yaml")
-		u.must(nil, os.WriteFile(path, []byte("kind: EncryptionConfiguration\nresources:\n- resources: [secrets]\n  providers:\n"+
-			"  - aescbc: {keys: [{name: "+name+", secret: hunter2}]}\n"), 0o600))
+		u.must(nil, os.WriteFile(path, []byte("apiVersion: v1\nkind: EncryptionConfig\nresources:\n- resources: [secrets]\n  providers:\n"+
+			"  - aescbc: {keys: [{name: "+name+", secret: "+base64.StdEncoding.EncodeToString(key)+"}]}\n"), 0o600))
 		return append(undo, "--encryption-provider-config", path)
 	}
 	u.says(4, "does not allow", file("b")...)
-	equal(t, strings.Contains(u.saysAll(2, file("[a"), "not valid YAML"), "hunter2"), false)
+	equal(t, strings.Contains(u.saysAll(2, file("[a"), "not valid YAML"), base64.StdEncoding.EncodeToString(key)), false)
 	u.says(2, "names of a provider", append(undo, "--assume-readable=a")...)
 	u.says(0, "1 key brought back", file("a")...)
 
@@ -240,15 +252,15 @@ func TestUndoWritesOnlyReadableObjects(t *testing.T) {
 	u.delete("/blue/registry/x.io/tabs/pay/t", "")
 	u.put(definition, object("CustomResourceDefinition", "tabs.x.io", `,"spec":{"versions":[{"name":"v2"}]}`), 0)
 	u.says(4, "no longer has the version v1", "undo", revision, "--yes", "--prefix=/blue/registry/x.io/")
-	u.says(0, "1 key brought back, 1 changed back", "undo", revision, "--yes", "--prefix=/blue/")
+	u.says(4, "not known to be safe to change back spec.versions", "undo", revision, "--yes", "--prefix=/blue/")
 
-	// What a user may not read is reported, and refuses nothing.
+	// What a user may not read is no evidence.
 	u.delete(secret, "")
 	u.put(other, kms("2"), 0)
 	u.addUsers(map[string]string{"blue": "/blue/", "pay": "/blue/registry/secrets/pay/"})
 	u.as("blue").says(4, "live objects of its resource have kms:vault:2", undo...)
 	u.as("pay").says(4, "does not allow", file("b")...)
-	u.as("pay").saysAll(0, append(undo, "--dry-run"), "Not checked: whether the API server reads secrets", "1 to bring back")
+	u.as("pay").says(4, "this user may not read the live objects", undo...)
 }
 
 // TestUndoFindsTheLastDeletion deletes a namespace again after the end of its backup.

@@ -186,6 +186,66 @@ func TestUndoWaitsForTheCascade(t *testing.T) {
 	equal(t, fmt.Sprint(u.keys("/registry/", "/registry0")), expected)
 }
 
+// TestUndoRepeatsNoFinishedWork goes back to when two Jobs were running. One has finished since.
+func TestUndoRepeatsNoFinishedWork(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	const charge, export, attachment = "/registry/jobs/a/charge", "/registry/jobs/a/export", "/registry/volumeattachments/disk"
+	u.put("/registry/namespaces/a", object("Namespace", "a", ""), 0)
+	u.put(charge, object("Job", "charge", ""), 0)
+	u.put(export, object("Job", "export", ""), 0)
+	u.put(attachment, object("VolumeAttachment", "disk", `,"status":{"attached":true}`), 0)
+	revision, snapshot := u.revision(), filepath.Join(t.TempDir(), "running.db")
+	u.run(0, "etcdctl", "--command-timeout=60s", "snapshot", "save", snapshot)
+	u.put(charge, object("Job", "charge", `,"status":{"conditions":[{"type":"Complete","status":"True"}]}`), 0)
+	for _, key := range []string{export, charge, attachment} {
+		u.delete(key, "")
+	}
+	u.saysAll(1, []string{"undo", "--prefix=/registry/", "--yes"}, "five to ten minutes", export, "may be a controller's clean-up")
+	u.saysAll(4, []string{"undo", "--namespace=a", "--from", snapshot, "--other-cluster", "--yes"}, "it might run twice", "nothing written")
+	for _, selection := range []string{"--namespace=a", "--prefix=/registry/"} {
+		u.saysAll(0, []string{"undo", selection, revision, "--yes"}, "charge  (its work is finished)")
+		equal(t, u.value(charge)+u.value(attachment)+u.value(export), object("Job", "export", ""))
+		u.delete(export, "")
+	}
+}
+
+// TestUndoAndHistoryNameTheSameChanges has an overwritten ConfigMap, a Secret, and a volume that was saved from deletion.
+func TestUndoAndHistoryNameTheSameChanges(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
+	const settings, volume = "/registry/configmaps/a/settings", "/registry/persistentvolumes/disk"
+	write := func(color, password, policy string) string {
+		u.put("/registry/leases/a/leader", object("Lease", "leader", `,"spec":{"holderIdentity":"`+color+`"}`), 0)
+		u.put(settings, object("ConfigMap", "settings", `,"data":{"color":"`+color+`"}`), 0)
+		u.put("/registry/secrets/a/login", object("Secret", "login", `,"type":"Opaque","data":{"password":"`+password+`"}`), 0)
+		u.put(volume, object("PersistentVolume", "disk", `,"spec":{"persistentVolumeReclaimPolicy":"`+policy+`"}`), 0)
+		return fmt.Sprint(newest(t, u.c))
+	}
+	u.put("/registry/namespaces/a", object("Namespace", "a", ""), 0)
+	before := write("red", "b25l", "Delete")
+	since := fmt.Sprint("--since=", newest(t, u.c)+1)
+	until := "--until=" + write("blue", "dHdv", "Retain")
+	u.put("/registry/roles/a/later", object("Role", "later", ""), 0)
+	for _, command := range [][]string{{"history", since, until}, {"undo", "--prefix=/registry/", "--revision=" + before, "--only=changed", "--dry-run"}} {
+		said := u.saysAll(0, command, "data.color: red -> blue", "data.password", "spec.persistentVolumeReclaimPolicy")
+		if regexp.MustCompile("b25l|dHdv|leader|later").MatchString(said) {
+			t.Error(said)
+		}
+	}
+	u.says(0, "b25l -> dHdv", "history", since, "--resource=secrets", "--show-secrets")
+	equal(t, strings.Count(u.run(0, "history", since, "--namespace=a", "-o", "jsonl"), `"event"`), 3)
+	equal(t, strings.Contains(u.run(0, "history", settings, "--until="+before), "blue"), false)
+	u.says(2, "--until is before --since", "history", since, "--until=2")
+	u.says(2, "together", "history", settings, "--namespace=a")
+
+	u.says(4, "not known to be safe", "undo", "--resource=pv/disk", "--revision="+before, "--yes")
+	equal(t, strings.Contains(u.value(volume), "Retain"), true)
+	u.says(2, "needs --namespace", "undo", "--resource=cm/settings")
+	u.follows(0, u.run(1, "undo", "--namespace=a", "--resource=cm/settings"), "take back the last change")
+	equal(t, strings.Contains(u.value(settings), "red"), true)
+}
+
 // TestBatchesFitTheLimits has a member that accepts few operations in a transaction, and few bytes in a second.
 func TestBatchesFitTheLimits(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())

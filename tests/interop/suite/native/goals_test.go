@@ -250,6 +250,7 @@ func TestImportOfSecrets(t *testing.T) {
 		c.ends(t, 1, secret("b", "old"), "kv import -", "not done", "--assume-readable aescbc:old")
 		c.ends(t, 1, "", "get /registry/secrets/pay/b", "there is no key")
 		c.ends(t, 0, secret("b", "old"), "kv import - --assume-readable aescbc:old", "1 key written")
+		c.ends(t, 1, secret("c", "new"), "kv import -", "not done", "may have another secret")
 	})
 }
 

@@ -11,11 +11,10 @@ use kube_model::{
     catalog::{Catalog, by_age, split_api_version},
     object::{list, set, text},
 };
-use proto::mvccpb::KeyValue;
 
 use super::{
-    Obstacle, Outcome, Step,
-    rules::{Verdict, put},
+    Obstacle, Outcome, Request, Step,
+    rules::{Verdict, restarted},
 };
 use crate::{
     gather::States,
@@ -59,9 +58,9 @@ impl<'a> FinalState<'a> {
         let written =
             steps.iter().filter(|(_, step)| step.outcome == Outcome::PENDING).map(|(object, _)| *object);
         let all = states.live.values().filter(|object| !object.is_deleting()).chain(written);
-        let left_out = steps
-            .iter()
-            .filter(|(_, step)| matches!(step.outcome, Outcome::Recreated | Outcome::WasDeleting));
+        let left_out = steps.iter().filter(|(_, step)| {
+            matches!(step.outcome, Outcome::Recreated | Outcome::Finished | Outcome::WasDeleting)
+        });
         let identity = |object: &'a Object| {
             [object.kind(catalog).split('/').next().unwrap_or_default(), object.namespace(), object.name()]
         };
@@ -116,13 +115,8 @@ impl<'a> FinalState<'a> {
             let name = String::from_utf8_lossy(&key).rsplit('/').next().unwrap_or_default().to_owned();
             return Err(Obstacle::DefinitionGone(name));
         }
-        // One object in a version that the CRD lacks makes every list of the resource fail.
         let (_, version) = split_api_version(object.text("apiVersion"));
-        let lacks_version = |definition: &&Object| {
-            definition.is_readable()
-                && list(&definition.tree, "spec.versions").iter().all(|own| text(own, "name") != version)
-        };
-        if object.is_readable() && self.objects.get(&key).is_some_and(lacks_version) {
+        if object.is_readable() && self.objects.get(&key).is_some_and(|own| own.lacks_version(version)) {
             return Err(Obstacle::VersionGone(version.to_owned()));
         }
         Ok(())
@@ -149,17 +143,20 @@ impl<'a> FinalState<'a> {
 
     /// Removes the references to missing owners from the write of an object that has others. They would make the garbage
     /// collector examine it, which still takes the owners that have returned for deleted.
-    pub(super) fn unlink(&self, object: &Object, write: &mut Write) -> Result<(), Obstacle> {
+    pub(super) fn unlink(
+        &self,
+        object: &Object,
+        request: &Request<'_>,
+        write: &mut Write,
+    ) -> Result<(), Obstacle> {
         let is_known =
             |owner: &Value| self.states.hidden.is_empty() && self.states.located.contains(text(owner, "uid"));
         let kept = object.owners().iter().filter(|owner| self.has(object, owner) || !is_known(owner));
         let kept = self.in_watched_versions(object, kept.cloned().collect());
         if kept != object.owners() {
-            let value = write.value.clone().unwrap_or_default();
-            let written = Object::new(&object.root, KeyValue { value, ..object.pair.clone() });
-            let mut tree = written.tree.clone();
+            let mut tree = restarted(object);
             set(&mut tree, "metadata.ownerReferences", kept);
-            *write = put(&written, &tree, write.shown)?;
+            *write = request.put(object, &tree, write.shown)?;
         }
         Ok(())
     }
@@ -185,7 +182,7 @@ impl<'a> FinalState<'a> {
     }
 
     /// Gives an object that has survived a deletion the references to its owners back. `None` if it needs nothing.
-    pub(super) fn relink(&self, earlier: &Object, live: &Object) -> Option<Verdict> {
+    pub(super) fn relink(&self, earlier: &Object, live: &Object, request: &Request<'_>) -> Option<Verdict> {
         let lacks = |owner: &Value| live.owners().iter().all(|own| own["uid"] != owner["uid"]);
         let is_lost = |owner: &&Value| lacks(owner) && self.by_uid.contains_key(text(owner, "uid"));
         let mut owners: Vec<Value> = earlier.owners().iter().filter(is_lost).cloned().collect();
@@ -194,12 +191,12 @@ impl<'a> FinalState<'a> {
         }
         // An object has at most one controller.
         if live.is_controlled() && owners.iter().any(|owner| owner["controller"] == true) {
-            return Some(Err(Obstacle::Fixed.into()));
+            return Some(Err(Obstacle::Fixed(vec!["metadata.ownerReferences".to_owned()]).into()));
         }
         owners.extend_from_slice(live.owners());
         owners.sort_by_key(|owner| earlier.owners().iter().position(|own| own["uid"] == owner["uid"]));
         let mut tree = live.tree.clone();
         set(&mut tree, "metadata.ownerReferences", self.in_watched_versions(earlier, owners));
-        Some(put(live, &tree, live.pair.mod_revision).map(|put| vec![put]).map_err(Outcome::from))
+        Some(request.put(live, &tree, live.pair.mod_revision).map(|put| vec![put]).map_err(Outcome::from))
     }
 }

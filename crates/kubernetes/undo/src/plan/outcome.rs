@@ -9,6 +9,8 @@ pub enum Outcome {
     Write(backup::undo::Outcome),
     /// A controller makes a new one. The old one would claim to run somewhere, or point to addresses that are gone.
     Recreated,
+    /// It is a Job or a Pod that has done its work, or belongs to one.
+    Finished,
     /// It was already being deleted.
     WasDeleting,
     /// It cannot return.
@@ -34,7 +36,9 @@ pub enum Obstacle {
     OwnerGone(String),
     Replaced,
     IsDeleting,
-    Fixed,
+    Fixed(Vec<String>),
+    MayHaveFinished,
+    MayBeUninstalled,
     Unreadable,
     Incomparable,
     KeyMissing(String),
@@ -56,8 +60,10 @@ impl Obstacle {
             Obstacle::OwnerGone(_) => "owner_gone",
             Obstacle::Replaced => "replaced",
             Obstacle::IsDeleting => "is_deleting",
-            Obstacle::Fixed => "fixed",
+            Obstacle::Fixed(_) => "fixed",
+            Obstacle::MayHaveFinished => "may_have_finished",
             Obstacle::Unreadable
+            | Obstacle::MayBeUninstalled
             | Obstacle::Incomparable
             | Obstacle::KeyMissing(_)
             | Obstacle::Unwritable(_) => "unreadable",
@@ -85,10 +91,17 @@ impl fmt::Display for Obstacle {
             }
             Obstacle::Replaced => f.write_str("another object has its name now"),
             Obstacle::IsDeleting => f.write_str("it is still being deleted"),
-            Obstacle::Fixed => f.write_str("only the API server can tell whether this change is allowed"),
-            Obstacle::Unreadable => {
-                f.write_str("it is encrypted or of an unknown version, so it cannot be checked")
+            Obstacle::Fixed(paths) => write!(f, "it is not known to be safe to change back {}", paths.join(", ")),
+            Obstacle::MayHaveFinished => {
+                f.write_str("the history does not show whether it has finished since, so it might run twice")
             }
+            Obstacle::MayBeUninstalled => f.write_str(
+                "it is encrypted, and Helm may have marked it as uninstalling; add --encryption-provider-config, or go \
+                 back to --before its last change",
+            ),
+            Obstacle::Unreadable => f.write_str(
+                "it is encrypted or of an unknown version, so it cannot be checked; --encryption-provider-config may decrypt it",
+            ),
             Obstacle::Incomparable => f.write_str(
                 "one with its name exists, and is encrypted: it may be the same object, brought back before, or another",
             ),

@@ -1,28 +1,27 @@
 //! Whether one object can return, and with which value. The writes bypass the API server, so whatever it would have
 //! checked or allocated is checked here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use backup::undo::Action;
 use batch::Write;
 use kube_json::{Value, json};
-use kube_model::object::{at, copy, number, remove, set};
+use kube_model::object::{at, copy, number, set, text};
 
-use super::{Obstacle, Outcome, Request};
+use super::{Obstacle, Outcome, Request, reversible};
 use crate::{
+    difference::{self, Field},
     gather::States,
-    objects::{ADDRESSES, CLAIMS, ENDPOINTS, Object, PODS, SERVICES, SLICES, encode},
+    objects::{ADDRESSES, CLAIMS, ENDPOINTS, JOBS, Object, PODS, RECORDS, SERVICES, SLICES, VOLUMES, encode},
 };
 
 const DEVICE_CLAIMS: &str = "resourceclaims";
 /// These resources cannot return unread: they hold addresses, volumes or devices, or claim to run.
-const CHECKED: [&str; 6] = [SERVICES, CLAIMS, PODS, ENDPOINTS, SLICES, DEVICE_CLAIMS];
-/// The API server allows only some changes to these.
-const FIXED: [&str; 4] = [PODS, CLAIMS, "jobs", DEVICE_CLAIMS];
-/// These have no status and no generation, so they can be changed back unread.
-const PLAIN: [&str; 2] = ["secrets", "configmaps"];
-/// The controller counts rollouts in this annotation.
+const CHECKED: [&str; 8] = [SERVICES, CLAIMS, VOLUMES, PODS, JOBS, ENDPOINTS, SLICES, DEVICE_CLAIMS];
+/// The controller of a Deployment counts rollouts in this annotation.
 const ROLLOUT: &str = "deployment.kubernetes.io/revision";
+/// The API server counts the templates of a DaemonSet in this one. Pods with the same number are not replaced.
+const TEMPLATE: &str = "deprecated.daemonset.template.generation";
 /// Controllers create these in every namespace.
 pub(super) const AUTOMATIC: [(&str, &str); 2] =
     [("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt")];
@@ -30,14 +29,21 @@ pub(super) const AUTOMATIC: [(&str, &str); 2] =
 /// The writes for an object, or why there are none.
 pub(super) type Verdict = Result<Vec<Write>, Outcome>;
 
-pub(super) fn put(object: &Object, tree: &Value, shown: i64) -> Result<Write, Obstacle> {
-    let value = if *tree == object.tree {
-        // Fields that this release does not know are kept.
-        object.pair.value.clone()
-    } else {
-        encode(tree, &object.pair.value).map_err(Obstacle::Unwritable)?.into()
-    };
-    Ok(Write { key: object.pair.key.clone(), value: Some(value), lease: object.pair.lease, shown })
+impl Request<'_> {
+    /// The write that gives an object this content. It keeps its format and its key for encryption.
+    pub(super) fn put(&self, object: &Object, tree: &Value, shown: i64) -> Result<Write, Obstacle> {
+        let pair = &object.pair;
+        let value = match &object.decrypted {
+            // Fields that this release does not know are kept.
+            _ if *tree == object.tree => Ok(pair.value.clone()),
+            None => encode(tree, &pair.value).map(Into::into),
+            Some((key, plain)) => {
+                encode(tree, plain).and_then(|plain| Ok((self.seal)(key, &pair.key, &plain)?.into()))
+            }
+        };
+        let value = Some(value.map_err(Obstacle::Unwritable)?);
+        Ok(Write { key: pair.key.clone(), value, lease: pair.lease, shown })
+    }
 }
 
 /// For an object that was deleted.
@@ -50,24 +56,23 @@ pub(super) fn bring_back(
     if is_derived(object, states) {
         return Err(Outcome::Recreated);
     }
-    if object.is_deleting() {
+    if object.is_deleting() || object.is_uninstalling() {
         return Err(Outcome::WasDeleting);
     }
-    if !object.is_readable() && CHECKED.contains(&object.path()) && !request.is_by_key {
+    if !object.is_readable() && CHECKED.contains(&object.path()) {
         return Err(Obstacle::Unreadable.into());
     }
-    let mut tree = object.tree.clone();
-    match object.path() {
-        _ if !object.is_readable() => {}
-        // The kubelet has stopped it, and its address may belong to another pod.
-        PODS if !["Succeeded", "Failed"].contains(&object.text("status.phase")) => {
-            tree["status"] = json!({"phase": "Pending"});
-            copy(&object.tree, &mut tree, "status.qosClass");
-        }
-        DEVICE_CLAIMS => tree["status"] = json!({}),
-        _ => {}
+    let returns_alone = || object.namespace_key().is_some_and(|key| !states.wanted.contains_key(&key));
+    if !object.is_readable() && object.release().is_some() && request.is_of_deletions && returns_alone() {
+        return Err(Obstacle::MayBeUninstalled.into());
     }
-    let mut puts = vec![put(object, &tree, 0)?];
+    if object.path() == JOBS && object.has_finished() {
+        return Err(Outcome::Finished);
+    }
+    if let Some(outcome) = states.ended.get(&object.pair.key) {
+        return Err(outcome.clone());
+    }
+    let mut puts = vec![request.put(object, &restarted(object), 0)?];
     if object.path() == SERVICES && object.is_readable() {
         puts.extend(addresses(object, request, states)?);
         taken.claim(object)?;
@@ -75,14 +80,27 @@ pub(super) fn bring_back(
     Ok(puts)
 }
 
-/// Whether a controller derives the object from others and from what runs.
-fn is_derived(object: &Object, states: &States) -> bool {
-    if object.path() != ENDPOINTS {
-        return [PODS, SLICES].contains(&object.path()) && object.is_controlled();
+/// An object that returns, without the status that is no longer true.
+pub(super) fn restarted(object: &Object) -> Value {
+    let mut tree = object.tree.clone();
+    match object.path() {
+        // The kubelet has stopped it, and its address may belong to another pod.
+        PODS if !object.has_finished() => {
+            tree["status"] = json!({"phase": "Pending"});
+            copy(&object.tree, &mut tree, "status.qosClass");
+        }
+        DEVICE_CLAIMS => tree["status"] = json!({}),
+        _ => {}
     }
-    let key = object.key_of(&[SERVICES, object.namespace(), object.name()]);
-    let service = states.wanted.get(&key).map(|wanted| &wanted.object).or(states.live.get(&key));
-    service.is_some_and(|service| at(&service.tree, "spec.selector").is_some_and(|own| *own != json!({})))
+    tree
+}
+
+/// Before Kubernetes 1.33, only the selector of its Service shows that a controller keeps an Endpoints object.
+fn is_derived(object: &Object, states: &States) -> bool {
+    let find = |key| states.wanted.get(&key).map(|wanted| &wanted.object).or(states.live.get(&key));
+    let has_selector =
+        |service: &Object| at(&service.tree, "spec.selector").is_some_and(|own| *own != json!({}));
+    object.is_derived() || object.service().and_then(find).is_some_and(has_selector)
 }
 
 /// The cluster IPs and the node ports in use, by the API server's prefix, each with its Service.
@@ -158,13 +176,18 @@ fn addresses(service: &Object, request: &Request<'_>, states: &States) -> Result
             // kube-apiserver deletes an old record at once if it sees the record before the Service.
             set(&mut tree, "metadata.creationTimestamp", request.now.text());
         }
-        puts.push(put(record, &tree, live.map_or(0, |live| live.pair.mod_revision))?);
+        puts.push(request.put(record, &tree, live.map_or(0, |live| live.pair.mod_revision))?);
     }
     Ok(puts)
 }
 
 /// For an object that exists now, too. `None` if it needs nothing.
-pub(super) fn compare(earlier: &Object, live: &Object, request: &Request<'_>) -> Option<(Action, Verdict)> {
+pub(super) fn compare(
+    earlier: &Object,
+    live: &Object,
+    request: &Request<'_>,
+    states: &States,
+) -> Option<(Action, Verdict)> {
     let is_readable = earlier.is_readable() && live.is_readable();
     let is_same = if is_readable {
         earlier.uid() == live.uid()
@@ -172,8 +195,8 @@ pub(super) fn compare(earlier: &Object, live: &Object, request: &Request<'_>) ->
         earlier.pair.create_revision == live.pair.create_revision
     };
     let is_kept_by_others = earlier.is_deleting()
-        || [ENDPOINTS, "leases", "ranges"].contains(&earlier.path())
-        || [PODS, SLICES].contains(&earlier.path()) && earlier.is_controlled()
+        || RECORDS.contains(&earlier.path())
+        || is_derived(earlier, states)
         || !is_same && AUTOMATIC.contains(&(earlier.path(), earlier.name()));
     if is_kept_by_others || earlier.pair.value == live.pair.value {
         return None;
@@ -182,15 +205,11 @@ pub(super) fn compare(earlier: &Object, live: &Object, request: &Request<'_>) ->
         return Some((Action::BringBack, Err(Obstacle::IsDeleting.into())));
     }
     if !is_readable {
-        let is_plain = PLAIN.contains(&earlier.path());
-        let unread = put(earlier, &earlier.tree, live.pair.mod_revision).map(|put| vec![put]);
-        return Some(if request.is_by_key || is_plain && is_same {
-            (Action::ChangeBack, unread.map_err(Outcome::from))
-        } else if is_plain {
+        return Some(if is_same {
+            (Action::ChangeBack, Err(Obstacle::Unreadable.into()))
+        } else {
             // An object that was brought back has a new first revision, too.
             (Action::BringBack, Err(Obstacle::Incomparable.into()))
-        } else {
-            (Action::ChangeBack, Err(Obstacle::Unreadable.into()))
         });
     }
     if !is_same {
@@ -200,38 +219,47 @@ pub(super) fn compare(earlier: &Object, live: &Object, request: &Request<'_>) ->
             Err(if is_recreated { Outcome::Recreated } else { Obstacle::Replaced.into() }),
         ));
     }
-    let mut tree = with_content_of(&earlier.tree, &live.tree);
-    if tree == live.tree || earlier.is_controlled() {
+    let (mut tree, fields) = changes(earlier, live);
+    if fields.is_empty() || earlier.is_controlled() {
         return None;
     }
-    let is_fixed = FIXED.contains(&live.path())
-        || live.tree["immutable"] == true
-        || live.tree["apiVersion"] != earlier.tree["apiVersion"]
-        || (live.addresses(), live.node_ports()) != (earlier.addresses(), earlier.node_ports());
-    if is_fixed {
-        return Some((Action::ChangeBack, Err(Obstacle::Fixed.into())));
+    let fixed = fields.iter().filter(|field| !reversible::allows(earlier, live, field));
+    let fixed = Vec::from_iter(fixed.map(|field| field.path.clone()));
+    if !fixed.is_empty() {
+        return Some((Action::ChangeBack, Err(Obstacle::Fixed(fixed).into())));
+    }
+    let count =
+        tree["metadata"]["annotations"][TEMPLATE].as_str().and_then(|count| count.parse::<i64>().ok());
+    if let Some(count) = count.filter(|_| fields.iter().any(|field| field.is_in("spec.template"))) {
+        tree["metadata"]["annotations"][TEMPLATE] = count.saturating_add(1).to_string().into();
     }
     copy(&earlier.tree, &mut tree, "metadata.managedFields");
     // Controllers skip a generation that they have seen.
     if let Some(generation) = number(&tree, "metadata.generation").filter(|generation| *generation > 0) {
         set(&mut tree, "metadata.generation", generation.saturating_add(1));
     }
-    let written = put(earlier, &tree, live.pair.mod_revision);
+    let written = request.put(earlier, &tree, live.pair.mod_revision);
     Some((Action::ChangeBack, written.map(|put| vec![put]).map_err(Outcome::from)))
 }
 
-/// The live object with what users had written into the earlier one. The status and the other metadata stay.
-fn with_content_of(earlier: &Value, live: &Value) -> Value {
-    let mut tree = earlier.clone();
-    copy(live, &mut tree, "status");
-    copy(live, &mut tree, "metadata");
-    copy(earlier, &mut tree, "metadata.labels");
-    copy(earlier, &mut tree, "metadata.annotations");
-    if let Some(rollout) = at(live, "metadata.annotations").and_then(|annotations| annotations.get(ROLLOUT)) {
-        let mut annotations =
-            remove(&mut tree, "metadata.annotations").filter(Value::is_object).unwrap_or_else(|| json!({}));
-        annotations[ROLLOUT] = rollout.clone();
-        set(&mut tree, "metadata.annotations", annotations);
+/// The live object with what users had written into the earlier one, and the changes since. The status, the finalizers and
+/// the counters stay, since they are the controllers' own.
+pub(super) fn changes(earlier: &Object, live: &Object) -> (Value, Vec<Field>) {
+    let mut tree = earlier.tree.clone();
+    copy(&live.tree, &mut tree, "status");
+    copy(&live.tree, &mut tree, "metadata");
+    copy(&earlier.tree, &mut tree, "metadata.labels");
+    copy(&earlier.tree, &mut tree, "metadata.annotations");
+    for name in [ROLLOUT, TEMPLATE] {
+        if let Some(count) = live.tree["metadata"]["annotations"].get(name) {
+            tree["metadata"]["annotations"][name] = count.clone();
+        }
     }
-    tree
+    let owners =
+        |object: &Object| BTreeSet::from_iter(object.owners().iter().map(|own| text(own, "uid").to_owned()));
+    if owners(earlier) != owners(live) {
+        copy(&earlier.tree, &mut tree, "metadata.ownerReferences");
+    }
+    let fields = difference::between(&tree, &live.tree, false);
+    (tree, fields)
 }

@@ -54,7 +54,11 @@ fn states(earlier: Vec<Object>, live: Vec<Object>) -> States {
 
 fn plan(states: &States) -> Plan {
     let refusal = |put: &Write| put.value.as_ref().unwrap().ends_with(b"retired").then(String::new);
-    Plan::new(&Request { actions: &ALL, is_by_key: false, now: Moment::now(), refusal: &refusal }, states)
+    let (now, seal) = (Moment::now(), Key::seal);
+    Plan::new(
+        &Request { actions: &ALL, is_by_key: false, is_of_deletions: true, now, seal, refusal: &refusal },
+        states,
+    )
 }
 
 /// The names in the order of writing, with a bar between groups, and the seconds before each later wave.
@@ -226,6 +230,8 @@ fn what_cannot_return_is_found() {
         object("persistentvolumes/v", json!({"spec": spec, "status.phase": "Released"}))
     };
     let selecting = object("services/specs/a/web", json!({"spec.selector": {"app": "web"}}));
+    let job =
+        |status| object("jobs/a/j", json!({"status.conditions": [{"type": "Complete", "status": status}]}));
     let map = |more| object("configmaps/a/m", more);
     let role_of = |version: &str, kind: &str| {
         let owner = json!({"apiVersion": version, "kind": kind, "name": "s", "uid": "s"});
@@ -270,7 +276,7 @@ fn what_cannot_return_is_found() {
         (vec![map(json!({}))], vec![map(json!({"immutable": true}))], "fixed"),
         (vec![encrypted("secrets/a/s", "1", 2)], vec![], "Pending"),
         (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "1", 9)], "none"),
-        (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "2", 2)], "Pending"),
+        (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "2", 2)], "unreadable"),
         (vec![encrypted("secrets/a/s", "1", 2)], vec![encrypted("secrets/a/s", "2", 9)], "unreadable"),
         (vec![encrypted("secrets/a/s", "retired", 2)], vec![], "unreadable"),
         (vec![encrypted("secrets/a/s", "retired", 2)], vec![encrypted("secrets/a/s", "2", 2)], "unreadable"),
@@ -281,6 +287,16 @@ fn what_cannot_return_is_found() {
         (vec![role_of("apps/v1", "Deployment")], vec![encrypted("secrets/a/s", "1", 2)], "owner_gone"),
         (vec![role_of("x.io/v1", "Tab")], vec![encrypted("x.io/tabs/s", "1", 2)], "Pending"),
         (vec![encrypted("services/specs/a/s", "1", 2)], vec![], "unreadable"),
+        (vec![encrypted("secrets/a/sh.helm.release.v1.web.v1", "1", 2)], vec![], "unreadable"),
+        (
+            vec![encrypted("secrets/a/sh.helm.release.v1.web.v1", "1", 2), plain("namespaces/a")],
+            vec![],
+            "Pending",
+        ),
+        (vec![job("False")], vec![], "Pending"),
+        (vec![job("True")], vec![], "Finished"),
+        (vec![owned("configmaps/a/m", &["j"]), job("True")], vec![], "Finished"),
+        (vec![plain("volumeattachments/v")], vec![], "Recreated"),
     ] {
         let case = format!("{earlier:?}\n{live:?}");
         assert_eq!(verdict(earlier, live).0, expected, "{case}");
@@ -308,4 +324,77 @@ fn a_change_is_undone_as_a_new_generation() {
     };
     assert_eq!(verdict(vec![deployment(3, 1)], vec![deployment(0, 2)]).1, [deployment(3, 3).tree]);
     assert_eq!(verdict(vec![deployment(3, 1)], vec![deployment(3, 3)]).0, "none");
+}
+
+#[test]
+fn only_listed_fields_are_changed_back() {
+    let deleting = json!({"spec.persistentVolumeClaimRetentionPolicy.whenScaled": "Delete"});
+    let token = json!({"type": "kubernetes.io/service-account-token"});
+    let (low, high, none) = (|| json!(1), || json!(2), || json!({}));
+    for (id, common, path, earlier, live, is_allowed) in [
+        ("configmaps/a/m", none(), "data.a", low(), high(), true),
+        ("configmaps/a/m", none(), "metadata.labels.a", low(), high(), true),
+        ("configmaps/a/m", none(), "metadata.ownerReferences", json!([{"uid": "o"}]), json!([]), false),
+        ("secrets/a/s", json!({"type": "Opaque"}), "data.a", low(), high(), true),
+        ("secrets/a/s", token, "metadata.annotations.a", low(), high(), false),
+        (
+            "persistentvolumes/v",
+            none(),
+            "spec.persistentVolumeReclaimPolicy",
+            json!("Delete"),
+            json!("Retain"),
+            false,
+        ),
+        ("persistentvolumes/v", none(), "metadata.annotations.a", low(), high(), false),
+        ("persistentvolumeclaims/a/c", none(), "spec.resources.requests.storage", low(), high(), false),
+        (
+            "apiextensions.k8s.io/customresourcedefinitions/t.x.io",
+            none(),
+            "spec.versions",
+            json!([1]),
+            json!([1, 2]),
+            false,
+        ),
+        ("x.io/tabs/a/t", none(), "spec.size", low(), high(), false),
+        ("statefulsets/a/s", none(), "spec.replicas", low(), high(), true),
+        ("statefulsets/a/s", deleting.clone(), "spec.replicas", high(), low(), true),
+        ("statefulsets/a/s", deleting, "spec.replicas", low(), high(), false),
+        ("deployments/a/d", none(), "spec.revisionHistoryLimit", low(), high(), false),
+        ("deployments/a/d", none(), "spec.templates", low(), high(), false),
+        (
+            "horizontalpodautoscalers/a/h",
+            json!({"spec.scaleTargetRef.kind": "StatefulSet"}),
+            "spec.maxReplicas",
+            low(),
+            high(),
+            false,
+        ),
+        (
+            "services/specs/a/s",
+            json!({"spec.type": "LoadBalancer"}),
+            "metadata.annotations.a",
+            low(),
+            high(),
+            false,
+        ),
+    ] {
+        let version = |value| {
+            let mut more = common.clone();
+            more[path] = value;
+            object(id, more)
+        };
+        let steps = plan(&states(vec![version(earlier)], vec![version(live)])).steps;
+        let expected =
+            if is_allowed { Outcome::PENDING } else { Obstacle::Fixed(vec![path.to_owned()]).into() };
+        assert_eq!(steps[0].outcome, expected, "{id} {path}");
+    }
+}
+
+#[test]
+fn the_template_of_a_daemon_set_is_changed_back_as_a_new_one() {
+    let set = |image: &str, count: &str| {
+        let annotations = json!({"deprecated.daemonset.template.generation": count});
+        object("daemonsets/a/d", json!({"spec.template.image": image, "metadata.annotations": annotations}))
+    };
+    assert_eq!(verdict(vec![set("a", "1")], vec![set("b", "2")]).1, [set("a", "3").tree]);
 }

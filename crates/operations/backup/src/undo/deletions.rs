@@ -10,6 +10,7 @@ mod ledger;
 mod tests;
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
 };
@@ -32,12 +33,20 @@ pub struct Links {
     pub owners: Vec<String>,
     /// The keys of the objects whose deletion takes it along: its namespace, its CRD, its Service.
     pub containers: Vec<Bytes>,
-    /// Whether it has a `deletionTimestamp`.
+    /// The Helm release of which it holds a version. The objects of the release have this among their containers.
+    pub release: Option<Bytes>,
+    /// The key of its namespace, if it has no owner. Such objects that are deleted in a burst are one deletion.
+    pub namespace: Option<Bytes>,
+    /// Its `metadata.generation`, which a change of its status leaves as it is.
+    pub generation: Option<i64>,
+    /// Whether it has a `deletionTimestamp`, or is a release that is being uninstalled.
     pub is_deleting: bool,
     /// That timestamp.
     pub deleted_at: Option<Time>,
-    /// Whether a controller makes a new one when it is missing.
+    /// Whether controllers make it and remove it as they need.
     pub is_derived: bool,
+    /// Whether it is known that no controller of Kubernetes deletes it by itself.
+    pub is_deleted_by_users: bool,
 }
 
 /// A key that a deletion has taken.
@@ -70,13 +79,17 @@ pub struct Period {
 }
 
 impl Period {
+    fn is_near(&self, next: &Period) -> bool {
+        match (self.when, next.when) {
+            (When::At(last), When::At(time)) => time.since(last) <= PAUSE_MAX,
+            _ => next.first - self.last <= REVISIONS_APART_MAX,
+        }
+    }
+
     /// Takes in the next event, if both may be steps of one script. A key that was written after the script began is not
     /// its work.
     fn extend(&mut self, next: &Period) -> bool {
-        let is_near = match (self.when, next.when) {
-            (When::At(last), When::At(time)) => time.since(last) <= PAUSE_MAX,
-            _ => next.first - self.last <= REVISIONS_APART_MAX,
-        };
+        let is_near = self.is_near(next);
         let is_step = self.single.is_some() && next.single.is_some_and(|written| written < self.first);
         if is_near && is_step {
             (self.last, self.when) = (self.last.max(next.last), next.when);
@@ -102,6 +115,10 @@ pub struct Deletion {
     pub is_wider: bool,
     /// Whether the history has all its revisions.
     pub is_exact: bool,
+    /// Whether it may be a controller's clean-up, and so the result of the mistake instead of the mistake.
+    pub may_be_clean_up: bool,
+    /// The namespace in which a burst can go on.
+    namespace: Option<Bytes>,
     /// Whether it began before the known history, so that no state from before it is known.
     is_blind: bool,
 }
@@ -112,13 +129,19 @@ impl Deletion {
         self.taken.iter().filter(|taken| !taken.is_routine && !taken.survives)
     }
 
+    /// The number of its keys that have not returned.
+    #[must_use]
+    pub fn missing(&self) -> usize {
+        self.keys().filter(|taken| !taken.is_back).count()
+    }
+
     /// Whether it has deleted a key.
     #[must_use]
     pub fn has(&self, key: &[u8]) -> bool {
         self.taken.iter().any(|taken| taken.key == key && !taken.survives)
     }
 
-    /// The steps of a script that deletes objects stay within one resource and namespace.
+    /// Outside namespaces, the steps of a script that deletes objects stay within one resource.
     fn folder(&self) -> Option<&[u8]> {
         let first = self.keys().next().filter(|taken| taken.links.is_some())?;
         Some(&first.key[..first.key.iter().rposition(|byte| *byte == b'/')?])
@@ -170,7 +193,9 @@ pub fn with_dependents(items: &[(&[u8], Option<&Links>)], names: &dyn Fn(&[u8]) 
         reached[index] = true;
         let (key, links) = items[index];
         open.extend(dependents.remove(key).into_iter().flatten());
-        open.extend(links.and_then(|links| dependents.remove(links.uid.as_bytes())).into_iter().flatten());
+        let aliases =
+            links.into_iter().flat_map(|links| [Some(links.uid.as_bytes()), links.release.as_deref()]);
+        open.extend(aliases.flatten().filter_map(|alias| dependents.remove(alias)).flatten());
     }
     reached
 }
@@ -210,6 +235,10 @@ pub struct Deletions {
     pub unknown_until: i64,
     /// Whether those revisions follow the end of a backup.
     pub is_behind: bool,
+    /// The later steps of bursts, which can also be chosen alone. The oldest first.
+    steps: Vec<Deletion>,
+    /// The missing encrypted objects with which deletions seem to begin, since their owners are not known.
+    unread: Vec<(Period, Bytes)>,
 }
 
 /// What undoes some deletions.
@@ -228,7 +257,8 @@ impl Deletions {
         let mut found = Deletions::default();
         let mut requests = BTreeMap::<i64, Deletion>::new();
         for ledger in ledgers {
-            let Deletions { all, overwrites, unknown_until, is_behind } = ledger.finish();
+            let Deletions { all, overwrites, unknown_until, is_behind, unread, .. } = ledger.finish();
+            found.unread.extend(unread);
             found.is_behind |= is_behind;
             found.unknown_until = found.unknown_until.max(unknown_until);
             found.overwrites.extend(overwrites);
@@ -250,7 +280,9 @@ impl Deletions {
                 found.all.push(next);
                 continue;
             };
-            if last.folder() == next.folder() && last.period.extend(&next.period) {
+            let is_burst = last.namespace.is_some() && last.namespace == next.namespace;
+            if (is_burst || last.folder() == next.folder()) && last.period.extend(&next.period) {
+                found.steps.extend(is_burst.then(|| next.clone()));
                 last.absorb(next);
             } else {
                 found.all.push(next);
@@ -262,7 +294,35 @@ impl Deletions {
     /// The deletion that begins at a revision.
     #[must_use]
     pub fn at(&self, revision: i64) -> Option<&Deletion> {
-        self.all.binary_search_by_key(&revision, |one| one.period.first).ok().map(|index| &self.all[index])
+        [&self.all, &self.steps].into_iter().find_map(|list| {
+            list.binary_search_by_key(&revision, |one| one.period.first).ok().map(|index| &list[index])
+        })
+    }
+
+    /// The deletion to offer: that of the namespace with this key, until all has returned, or else the newest.
+    #[must_use]
+    pub fn newest(&self, namespace: Option<&[u8]>) -> Option<&Deletion> {
+        let of_namespace = namespace.and_then(|key| self.all.iter().rfind(|deletion| deletion.has(key)));
+        of_namespace.filter(|deletion| deletion.missing() > 0).or(self.all.last())
+    }
+
+    /// This many of the newest deletions, and of the largest among the others.
+    #[must_use]
+    pub fn notable(&self, newest: usize, largest: usize) -> Vec<&Deletion> {
+        let mut notable: Vec<&Deletion> = self.all.iter().rev().collect();
+        if let Some(older) = notable.get_mut(newest..) {
+            older.sort_by_cached_key(|deletion| Reverse((deletion.missing(), deletion.keys().count())));
+        }
+        notable.truncate(newest + largest);
+        notable
+    }
+
+    /// The encrypted objects that were deleted just after a deletion, and so may have been its dependents.
+    pub fn unread_after<'a>(&'a self, deletion: &'a Deletion) -> impl Iterator<Item = &'a Bytes> {
+        let own = deletion.period;
+        let near =
+            self.unread.iter().filter(move |(period, _)| period.first > own.first && own.is_near(period));
+        near.map(|(_, key)| key)
     }
 
     /// A key returns as it was before the newest of these deletions that took it.

@@ -1,13 +1,16 @@
-//! `history`: the versions of keys, from the cluster or from a backup.
+//! `history`: the versions of keys, or the changes of Kubernetes' objects, from the cluster or from a backup.
 
 mod cluster;
 mod indent;
+#[cfg_attr(not(feature = "kubernetes"), path = "history/objects/absent.rs")]
+mod objects;
 mod timeline;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use advice::mainstay;
 use backup::{
+    Until,
     history::{self, Change, Event, Since, Version, When},
     past::Source,
 };
@@ -15,6 +18,7 @@ use bytes::Bytes;
 use serde_json::json;
 use similar::TextDiff;
 
+use self::objects::Objects;
 pub(super) use self::timeline::Timeline;
 use super::backup::past::Reading;
 use crate::{
@@ -34,7 +38,7 @@ const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
 const HEADS: &[&str] = &["KEY", "EVENT", "REVISION", "TIME"];
 
 pub(crate) async fn run(context: Context) -> Done {
-    let span = Span::of(&context)?;
+    check_selection(&context)?;
     let since = match context.flags.get(flag::SINCE) {
         "" => Since::Ever,
         text => match text.parse() {
@@ -42,10 +46,31 @@ pub(crate) async fn run(context: Context) -> Done {
             Err(_) => Since::Time(crate::time::read(text)?),
         },
     };
-    let mut printer = Printer::new(&context, since)?;
-    let mut timeline = Timeline::open(&context, matches!(since, Since::Time(_))).await?;
+    let until = match context.flags.get(flag::UNTIL) {
+        "" => Until::Newest,
+        text => match text.parse() {
+            Ok(revision) => Until::Revision(revision),
+            Err(_) => Until::Time(crate::time::read(text)?),
+        },
+    };
+    let is_backwards = match (since, until) {
+        (Since::Revision(first), Until::Revision(last)) => first > last,
+        (Since::Time(first), Until::Time(last)) => first > last,
+        _ => false,
+    };
+    if is_backwards {
+        return Err(Failed::misused("--until is before --since"));
+    }
+    let (objects, span) = if context.args.is_empty() {
+        Objects::new(&context).await.map(|(objects, span)| (Some(objects), span))?
+    } else {
+        (None, Span::of(&context)?)
+    };
+    let mut printer = Printer::new(&context, since, until, objects)?;
+    let needs_times = matches!((since, until), (Since::Time(_), _) | (_, Until::Time(_)));
+    let mut timeline = Timeline::open(&context, needs_times).await?;
     timeline.read(&span, since, &mut |event| printer.hear(event)).await?;
-    let ends_deleted = printer.ends_deleted;
+    let ends_deleted = printer.ends_deleted && until == Until::Newest;
     printer.finish(&span, timeline.has_source())?;
     if ends_deleted
         && context.format == Format::Plain
@@ -62,6 +87,40 @@ pub(crate) async fn run(context: Context) -> Done {
         output::eprint_text(&format!("to bring deleted keys back: {undo}\n"));
     }
     Ok(())
+}
+
+/// Keys and objects are selected by different flags.
+fn check_selection(context: &Context) -> Done {
+    let given = |names: &[&'static str]| names.iter().copied().find(|name| context.flags.changed(name));
+    let selecting = given(&[flag::NAMESPACE.0, flag::RESOURCE.0]);
+    if !context.args.is_empty() {
+        let of_objects = selecting.or(given(&[flag::ETCD_PREFIX.0, flag::ENCRYPTION_PROVIDER_CONFIG.0]));
+        return of_objects.map_or(Ok(()), |name| {
+            Err(Failed::misused(format!("KEY and --{name} cannot be given together")))
+        });
+    }
+    if given(&[flag::PREFIX.0, flag::KEYS_ONLY.0]).is_some()
+        || selecting.or(given(&[flag::SINCE.0, flag::UNTIL.0])).is_none()
+    {
+        return Err(Failed::misused("KEY is missing")
+            .next("a key; or, for the objects of Kubernetes, --since, --until, --namespace or --resource"));
+    }
+    Ok(())
+}
+
+/// Adds the time of a change to the fields of its row, and returns it as text.
+fn put_time(row: &mut Row, when: When) -> String {
+    match when {
+        When::At(time) => {
+            row.fields.insert("time".into(), json!(time.to_string()));
+            time.to_string()
+        }
+        When::Before(time) => {
+            row.fields.insert("before".into(), json!(time.to_string()));
+            format!("before {time}")
+        }
+        When::Unknown => String::new(),
+    }
 }
 
 /// Calls `visit` with the history of some keys in a source, or in the cluster.
@@ -90,6 +149,11 @@ pub(super) async fn read(
 struct Printer {
     format: Format,
     since: Since,
+    until: Until,
+    /// Whether a change after that time was seen. The last changes have no times, and follow it.
+    is_past: bool,
+    /// Takes the versions, if objects are selected.
+    objects: Option<Objects>,
     /// `None` if no values are shown.
     viewer: Option<Viewer>,
     /// The last version of each key that exists, as text.
@@ -107,10 +171,13 @@ struct Printer {
 }
 
 impl Printer {
-    fn new(context: &Context, since: Since) -> Done<Printer> {
+    fn new(context: &Context, since: Since, until: Until, objects: Option<Objects>) -> Done<Printer> {
         Ok(Printer {
             format: context.format,
             since,
+            until,
+            is_past: false,
+            objects,
             viewer: (!context.flags.get(flag::KEYS_ONLY)).then(|| Viewer::new(context)).transpose()?,
             texts: BTreeMap::new(),
             lineage: None,
@@ -126,6 +193,8 @@ impl Printer {
         match event {
             Event::Version(version) => return self.version(&version),
             Event::Gap { last, .. } if matches!(self.since, Since::Revision(since) if last < since) => {}
+            Event::Gap { first, .. }
+                if self.is_past || matches!(self.until, Until::Revision(until) if first > until) => {}
             Event::Gap { first, last } => self.gap = Some((self.gap.map_or(first, |(first, _)| first), last)),
             Event::Lineage(name) => {
                 self.print_gap();
@@ -158,6 +227,19 @@ impl Printer {
     fn version(&mut self, version: &Version) -> Done {
         let Version { pair, change, when } = version;
         self.has_versions = true;
+        self.is_past |= matches!((self.until, when), (Until::Time(until), When::At(time)) if *time > until);
+        if self.is_past || matches!(self.until, Until::Revision(until) if pair.mod_revision > until) {
+            return Ok(());
+        }
+        let is_wanted = self.is_wanted(version);
+        if !is_wanted {
+            // A gap has no time, so it is known to be early only by the version after it.
+            self.gap = self.gap.filter(|_| !matches!(self.since, Since::Time(_)));
+        }
+        if let Some(objects) = &mut self.objects {
+            objects.add(version, is_wanted);
+            return Ok(());
+        }
         self.ends_deleted = *change != Change::Written;
         let decoded =
             self.viewer.as_mut().filter(|_| *change == Change::Written).map(|viewer| viewer.view(pair));
@@ -169,9 +251,7 @@ impl Printer {
             Some(text) => self.texts.insert(Bytes::copy_from_slice(&pair.key), text.clone()),
             None => self.texts.remove(&pair.key),
         };
-        if !self.is_wanted(version) {
-            // A gap has no time, so it is known to be early only by the version after it.
-            self.gap = self.gap.filter(|_| !matches!(self.since, Since::Time(_)));
+        if !is_wanted {
             return Ok(());
         }
         self.print_gap();
@@ -183,17 +263,7 @@ impl Printer {
         let mut row = decoded.map_or_else(|| kv::row(pair, true), |decoded| decoded.row(pair));
         row.fields.insert("event".into(), json!(what));
         row.fields.extend(self.lineage.clone().map(|name| ("lineage".into(), json!(name))));
-        let time = match when {
-            When::At(time) => {
-                row.fields.insert("time".into(), json!(time.to_string()));
-                time.to_string()
-            }
-            When::Before(time) => {
-                row.fields.insert("before".into(), json!(time.to_string()));
-                format!("before {time}")
-            }
-            When::Unknown => String::new(),
-        };
+        let time = put_time(&mut row, *when);
         let mut revision = pair.mod_revision.to_string();
         if *change == Change::Vanished {
             row.fields.insert("or_earlier".into(), json!(true));
@@ -217,6 +287,16 @@ impl Printer {
 
     fn finish(mut self, span: &Span, has_source: bool) -> Done {
         self.print_gap();
+        if let Some(objects) = self.objects.take() {
+            if !self.has_versions {
+                return Err(Failed::new(format!(
+                    "no objects of Kubernetes are known below {}",
+                    shown(&span.key)
+                ))
+                .next("a key; or --etcd-prefix, if the API server has one"));
+            }
+            return objects.print(self.format);
+        }
         if !self.has_versions && span.is_one() && self.since == Since::Ever {
             let next = if self.has_gaps && !has_source {
                 "--from with a backup, which also has what was compacted; or --prefix"

@@ -17,7 +17,7 @@ use self::file::{Input, Wanted};
 use crate::{
     change::{
         Goal, Plan,
-        readable::{ApiServer, Needs, Store},
+        readable::{ApiServer, Needs, Store, api_server},
     },
     commands::room::{Put, Room},
     context::Context,
@@ -88,7 +88,8 @@ struct Tally {
 
 pub(crate) async fn import(context: Context) -> Done {
     let cas = context.flags.get(flag::CAS);
-    let server = ApiServer::new(&context)?;
+    // A file does not say which cluster it is from.
+    let server = api_server(&context, true)?;
     let with_leased = context.flags.get(flag::INCLUDE_LEASED);
     let Input { pairs, values } = file::read(context.arg(0))?;
     let (wanted, mut left_out) = select(pairs, with_leased);

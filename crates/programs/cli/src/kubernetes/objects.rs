@@ -8,6 +8,7 @@ use kube_model::{
     codec, json,
     object::{self, DEPTH_MAX, text},
 };
+use kube_undo::Field;
 
 use super::{CBOR, Decoded, PROTOBUF};
 
@@ -15,6 +16,9 @@ pub(super) type Object = Value;
 
 /// The fields of a Secret that are hidden. Tools such as `kubectl apply` copy the data into annotations.
 const SECRET_FIELDS: [&str; 3] = ["/data", "/stringData", "/metadata/annotations"];
+
+/// The number of fields that a line names, at most.
+const FIELDS_MAX: usize = 6;
 
 pub(crate) fn decode(value: &[u8]) -> Decoded {
     if codec::is_sealed(value) {
@@ -43,6 +47,14 @@ pub(super) fn yaml(object: &Object) -> String {
 
 pub(super) fn title(object: &Object) -> String {
     format!("{} {}", text(object, "kind"), object::name(object))
+}
+
+/// The fields that differ, in one line. `None` if there are none.
+pub(crate) fn describe<'a>(fields: impl ExactSizeIterator<Item = &'a Field>) -> Option<String> {
+    let more = fields.len().saturating_sub(FIELDS_MAX);
+    let mut texts = Vec::from_iter(fields.take(FIELDS_MAX).map(Field::to_string));
+    texts.extend((more > 0).then(|| format!("and {more} more")));
+    (!texts.is_empty()).then(|| texts.join(", "))
 }
 
 /// Removes managed fields, and the data of Secrets.

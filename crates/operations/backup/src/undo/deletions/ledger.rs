@@ -1,7 +1,8 @@
 //! Follows the events of a range of keys, and assigns each deleted key to the request that caused it.
 //!
 //! The deletion of an object of Kubernetes begins at its first `deletionTimestamp`, or else at the removal of its key. If
-//! an owner or a container is deleted by then, the object is part of that deletion.
+//! an owner or a container is deleted by then, the object is part of that deletion. A Helm release contains its
+//! objects from when it is marked as uninstalling until that record is removed.
 
 use std::{collections::BTreeMap, rc::Rc};
 
@@ -35,6 +36,8 @@ pub struct Ledger<'a> {
     alive: BTreeMap<Bytes, Alive>,
     /// The keys and the UIDs of objects that are deleted or being deleted, with the index of their deletion.
     doomed: BTreeMap<Bytes, usize>,
+    /// The releases among them, by the keys of their records.
+    uninstalling: BTreeMap<Bytes, Bytes>,
     /// The index of the deletion that begins at each revision.
     begun: BTreeMap<i64, usize>,
     found: Deletions,
@@ -56,6 +59,7 @@ impl<'a> Ledger<'a> {
             links,
             alive: BTreeMap::new(),
             doomed: BTreeMap::new(),
+            uninstalling: BTreeMap::new(),
             begun: BTreeMap::new(),
             found: Deletions::default(),
             open: None,
@@ -116,16 +120,31 @@ impl<'a> Ledger<'a> {
         if !matches!(when, When::At(_)) {
             period.when = links.as_ref().and_then(|links| links.deleted_at).map_or(*when, When::At);
         }
+        let release = links.as_ref().and_then(|links| links.release.clone());
         match (before, self.doomed.get(&key).copied(), links) {
-            (Some(before), ..) => self.delete(key, &before, period),
+            (Some(before), ..) => self.delete(key.clone(), &before, period),
             (None, Some(index), _) => self.found.all[index].period.last = revision,
             (None, None, Some(links)) => {
-                let index = self.begin(&key, period, true);
+                let index = self.begin(&key, period, true, None);
                 let unknown = Alive { versions: vec![0], is_leased: false, links: Some(Rc::new(links)) };
                 self.doom(&key, &unknown, index);
-                self.take(key, &unknown, index, false);
+                self.take(key.clone(), &unknown, index, false);
             }
             (None, None, None) => {}
+        }
+        if let Some((release, &index)) = release.zip(self.doomed.get(&key)) {
+            self.found.all[index].may_be_clean_up = false;
+            self.doomed.insert(release.clone(), index);
+            self.uninstalling.insert(key, release);
+        } else {
+            self.end_uninstalling(&key);
+        }
+    }
+
+    /// An object that Helm has kept may be deleted much later.
+    fn end_uninstalling(&mut self, key: &Bytes) {
+        if let Some(release) = self.uninstalling.remove(key) {
+            self.doomed.remove(&release);
         }
     }
 
@@ -138,10 +157,17 @@ impl<'a> Ledger<'a> {
         at: Period,
     ) {
         let mut versions = Vec::new();
-        if before.as_ref().is_some_and(|before| !before.is_leased) && (self.scope.names)(&key) {
+        let generation = links.as_ref().and_then(|links| links.generation);
+        let is_changed = |before: &Alive| {
+            generation.is_none() || before.links.as_ref().is_none_or(|links| links.generation != generation)
+        };
+        if before.as_ref().is_some_and(|before| !before.is_leased && is_changed(before))
+            && (self.scope.names)(&key)
+        {
             self.overwrite(&key, at);
         }
         if let Some(links) = &links {
+            self.end_uninstalling(&key);
             self.doomed.remove(&key);
             self.doomed.remove(links.uid.as_bytes());
             if let Some(before) = before {
@@ -165,9 +191,20 @@ impl<'a> Ledger<'a> {
             links.owners.iter().map(String::as_bytes).chain(links.containers.iter().map(|key| &key[..]))
         });
         let cause = parents.filter_map(|parent| self.doomed.get(parent).copied()).max();
-        let index = match cause.or_else(|| self.begun.get(&period.first).copied()) {
-            Some(index) => index,
-            None => self.begin(&key, period, false),
+        let index = match (cause, self.begun.get(&period.first).copied()) {
+            (Some(index), _) => index,
+            // The API server deletes one key at a time, so this request has gone past it.
+            (None, Some(index)) => {
+                let deletion = &mut self.found.all[index];
+                deletion.may_be_clean_up &= period.single.is_none();
+                deletion.namespace = None;
+                index
+            }
+            (None, None) => {
+                // Controllers may write an object after a burst has begun, so its first version counts.
+                let single = period.single.and(before.versions.first().copied());
+                self.begin(&key, Period { single, ..period }, false, before.links.as_deref())
+            }
         };
         let own = &mut self.found.all[index].period;
         own.last = own.last.max(period.last);
@@ -175,7 +212,7 @@ impl<'a> Ledger<'a> {
         self.take(key, before, index, false);
     }
 
-    fn begin(&mut self, key: &Bytes, period: Period, is_blind: bool) -> usize {
+    fn begin(&mut self, key: &Bytes, period: Period, is_blind: bool, links: Option<&Links>) -> usize {
         let index = self.found.all.len();
         self.begun.extend((!is_blind).then_some((period.first, index)));
         self.found.all.push(Deletion {
@@ -186,6 +223,8 @@ impl<'a> Ledger<'a> {
             waiting: Vec::new(),
             is_wider: false,
             is_exact: true,
+            may_be_clean_up: links.is_some_and(|links| !links.is_deleted_by_users),
+            namespace: links.and_then(|links| links.namespace.clone()),
             is_blind,
         });
         index
@@ -256,7 +295,12 @@ impl<'a> Ledger<'a> {
                     })
                 });
             }
-            if deletion.taken.iter().filter(|taken| !taken.is_routine).count() > 1 {
+            let is_unread = |taken: &&Taken| taken.links.as_ref().is_some_and(|links| links.uid.is_empty());
+            let root =
+                deletion.keys().filter(is_unread).find(|taken| taken.key == deletion.root && !taken.is_back);
+            self.found.unread.extend(root.map(|root| (deletion.period, root.key.clone())));
+            let keys = deletion.taken.iter().filter(|taken| !taken.is_routine).count();
+            if keys > 1 && deletion.namespace.is_none() {
                 deletion.period.single = None;
             }
         }

@@ -114,6 +114,53 @@ fn a_cascade_runs_until_no_object_refers_to_an_owner_that_it_has_taken() {
     assert_eq!(waiting(&[("a", Some("1 "))]), b"");
 }
 
+/// Each letter of a value is a property of the object: it is a `v`ersion of a release, `i`nstalled by it, `u`ninstalling,
+/// `e`ncrypted, `o`wned by `a`, or deleted only by `p`eople. The first letter of a key is its namespace.
+fn objects(versions: &[(&str, Option<&str>)]) -> Deletions {
+    let links = |pair: &KeyValue| {
+        let has = |letter| pair.value.contains(&letter);
+        Some(Links {
+            uid: if has(b'e') { String::new() } else { format!("uid {}", pair.key.escape_ascii()) },
+            owners: has(b'o').then(|| "uid a".to_owned()).into_iter().collect(),
+            containers: (has(b'v') || has(b'i')).then(|| "release".into()).into_iter().collect(),
+            release: has(b'v').then(|| "release".into()),
+            namespace: (!has(b'o')).then(|| pair.key.slice(..1)),
+            is_deleting: has(b'u'),
+            is_deleted_by_users: has(b'p'),
+            ..Links::default()
+        })
+    };
+    let scope =
+        Scope { names: &|_| true, has_dependents: true, accompanies: &|_| false, overwritten_min: 10 };
+    let mut ledger = Ledger::new(scope, &links);
+    (1..).zip(versions).for_each(|(at, (key, value))| ledger.hear(version(key, *value, at, When::Unknown)));
+    Deletions::new(vec![ledger], &scope)
+}
+
+#[test]
+fn an_uninstalled_release_returns_as_it_was_before_it_was_marked() {
+    let installed = [("a/v1", "v"), ("a/v2", "v"), ("b/role", "i"), ("c/kept", "ip"), ("a/v2", "vu")];
+    let deleted = ["b/role", "a/v1", "a/v2", "c/kept"].map(|key| (key, None));
+    let found = objects(&[&installed.map(|(key, value)| (key, Some(value)))[..], &deleted].concat());
+    assert_eq!(
+        Vec::from_iter(found.all.iter().map(|one| (one.period.first, one.may_be_clean_up))),
+        [(5, false), (9, false)]
+    );
+    assert_eq!(Vec::from_iter(found.choose(&[5].into()).keys.values().map(|taken| taken.version)), [1, 2, 3]);
+}
+
+#[test]
+fn a_burst_in_a_namespace_is_one_deletion_and_what_follows_may_be_a_clean_up() {
+    let created = [("a", "p"), ("a/x/owned", "o"), ("a/y/map", "p"), ("b/z/secret", "e")];
+    let all = [created.map(|(key, value)| (key, Some(value))), created.map(|(key, _)| (key, None))];
+    let found = objects(&all.concat());
+    let rows = found.all.iter().map(|one| (one.period.first, one.missing(), one.may_be_clean_up));
+    assert_eq!(Vec::from_iter(rows), [(5, 3, false), (8, 1, true)]);
+    assert_eq!(found.at(7).map(Deletion::missing), Some(1));
+    assert_eq!(Vec::from_iter(found.unread_after(&found.all[0])), ["b/z/secret"]);
+    assert_eq!([None, Some(&b"a"[..])].map(|key| found.newest(key).unwrap().period.first), [8, 5]);
+}
+
 const KEYS: [&str; 10] = ["a", "b", "c", "d", "n", "o", "p", "n/q", "n/r", "n/s"];
 /// The keys before this index have plain values.
 const PLAIN: usize = 4;

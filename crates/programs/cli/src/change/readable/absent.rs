@@ -9,7 +9,7 @@ use crate::{
     context::Context,
     fail::Done,
     flag,
-    kubernetes::{self, Decoded, REGISTRY, require},
+    kubernetes::{self, Decoded, require},
     output::shown,
 };
 
@@ -34,24 +34,26 @@ pub(crate) struct Findings {
     pub(crate) not_checked: BTreeSet<String>,
 }
 
-impl ApiServer {
-    pub(crate) fn new(context: &Context) -> Done<ApiServer> {
-        let names = [
-            flag::NAMESPACE.0,
-            flag::RESOURCE.0,
-            flag::ETCD_PREFIX.0,
-            flag::ASSUME_READABLE.0,
-            flag::ENCRYPTION_PROVIDER_CONFIG.0,
-        ];
-        for entry in context.flags.iter().filter(|entry| entry.changed && names.contains(&entry.flag.name)) {
-            require(&format!("--{}", entry.flag.name))?;
-        }
-        Ok(ApiServer)
+pub(crate) fn api_server(context: &Context, _: bool) -> Done<ApiServer> {
+    let names = [
+        flag::NAMESPACE.0,
+        flag::RESOURCE.0,
+        flag::ETCD_PREFIX.0,
+        flag::ASSUME_READABLE.0,
+        flag::ENCRYPTION_PROVIDER_CONFIG.0,
+    ];
+    for entry in context.flags.iter().filter(|entry| entry.changed && names.contains(&entry.flag.name)) {
+        require(&format!("--{}", entry.flag.name))?;
     }
+    Ok(ApiServer)
+}
 
+impl ApiServer {
     pub(crate) fn add(&self, needs: &mut Needs, key: &[u8], value: &[u8]) {
-        let is_object = kubernetes::is_binary_object(value)
-            || String::from_utf8_lossy(key).contains(REGISTRY) && kubernetes::decode(value) != Decoded::Other;
+        // Other programs may keep manifests in JSON.
+        let is_json = value.trim_ascii_start().starts_with(b"{");
+        let may_be_object = !is_json || String::from_utf8_lossy(key).contains("/registry/");
+        let is_object = may_be_object && kubernetes::decode(value) != Decoded::Other;
         if is_object {
             needs.first.get_or_insert_with(|| shown(key));
         }

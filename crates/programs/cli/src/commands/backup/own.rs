@@ -38,7 +38,7 @@ pub(crate) async fn required(context: Context) -> Done<Context> {
             Failed::misused(format!("--at is for backups, and {why}")).next(NAME_IT)
         }
         Missing::Unknown(why)
-            if context.flags.changed(flag::SINCE) || context.flags.changed(flag::BEFORE) =>
+            if [flag::SINCE, flag::UNTIL, flag::BEFORE].iter().any(|name| context.flags.changed(name)) =>
         {
             Failed::misused(format!("the cluster's own history has no times, and {why}"))
                 .next(format!("a revision; or {NAME_IT}"))

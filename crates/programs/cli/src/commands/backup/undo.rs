@@ -30,7 +30,7 @@ use super::past::{self, Reading};
 use crate::{
     change::{
         Goal, Plan,
-        readable::{ApiServer, Findings, Needs, Store},
+        readable::{ApiServer, Findings, Needs, Store, api_server},
     },
     commands::room::{Put, Room, Verdict},
     context::Context,
@@ -45,9 +45,9 @@ const NAMED_MAX: usize = 5;
 
 /// What `--namespace` and `--resource` name.
 #[cfg_attr(not(feature = "kubernetes"), allow(dead_code, reason = "the flags are refused"))]
-struct Namespace {
-    key: Bytes,
-    title: String,
+struct Selected {
+    /// The key of the Namespace, and its name.
+    namespace: Option<(Bytes, String)>,
     /// The user's word for an object, if exactly one is named.
     object: Option<String>,
 }
@@ -72,12 +72,19 @@ struct Run<'a> {
 }
 
 pub(crate) async fn run(context: Context) -> Done {
-    let (flags, server) = (&context.flags, ApiServer::new(&context)?);
+    let flags = &context.flags;
+    let server = api_server(&context, flags.get(flag::OTHER_CLUSTER))?;
     let request = Request::parse(&context)?;
     let mut kubernetes = Kubernetes::new(&context, &server)?;
     let key = crate::commands::encryption::key(&context)?;
     let client = context.connect().await?;
-    kubernetes.resolve(&client).await?;
+    let mut past = Past::new(&request);
+    let resolved = kubernetes.resolve(&client).await;
+    let is_kubernetes = request.prefixes.iter().any(|prefix| kubernetes.root_of(prefix).is_some());
+    if is_kubernetes && matches!((&request.target, &resolved), (Target::Deletions(_), _) | (_, Err(_))) {
+        past.warn_without_backup().await?;
+    }
+    resolved?;
     let is_object = |key: &[u8], value: &[u8]| kubernetes.is_object(key, value);
     let undo = Undo {
         client: &client,
@@ -90,7 +97,7 @@ pub(crate) async fn run(context: Context) -> Done {
         is_object: &is_object,
     };
     let is_resumed = request.target == Target::Resume;
-    let has_journal = !request.is_namespace && (is_resumed || !flags.get(flag::DRY_RUN));
+    let has_journal = !request.is_by_object && (is_resumed || !flags.get(flag::DRY_RUN));
     let unfinished = if has_journal { undo.unfinished().await? } else { None };
     // By now, "10m ago" may refer to a time after the mistake being undone, so rerunning the command must not silently
     // start over.
@@ -99,7 +106,6 @@ pub(crate) async fn run(context: Context) -> Done {
             .next("--resume finishes it as it was confirmed; --restart compares the keys again"));
     }
 
-    let mut past = Past::new(&request);
     let mut run = Run { request: &request, undo, server: &server, kubernetes: &kubernetes, choice: None };
     let until = run.settle(&mut past).await?;
     let source = match until {
@@ -177,7 +183,7 @@ impl Run<'_> {
             Step::Compared(keys) => reading.show(&format!("{} compared", listing::keys(keys))),
         };
         let mut changes = match input.goal {
-            _ if self.request.is_namespace => None,
+            _ if self.request.is_by_object => None,
             Some(goal) => Some(self.undo.compare(goal, past, &report).await?),
             None => Some(self.undo.resume(source, past, &report).await?),
         };
@@ -218,7 +224,7 @@ impl Run<'_> {
         let rest = self.rest();
         if let Some((what, command)) = &rest {
             output::eprint_text(&format!("{what}. For all that the deletion took: {command}\n"));
-        } else if listing.lines().next().is_none() && !is_resumed && !request.is_namespace {
+        } else if listing.lines().next().is_none() && !is_resumed && !request.is_by_object {
             moment::explain_nothing(request, undo, listing.revision).await?;
         }
 
@@ -286,7 +292,7 @@ impl Run<'_> {
                 if let Some(changes) = &listing.changes {
                     changes.write(client, &mut report).await?;
                 }
-                listing.objects.write(&self.undo, &mut report).await
+                self.kubernetes.write(&mut listing.objects, &self.undo, &mut report).await
             };
             let written = interruptible("interrupted", write).await;
             drop(progress);
@@ -295,7 +301,7 @@ impl Run<'_> {
                 if let Some(changes) = &listing.changes {
                     changes.verify(client, &mut |key| lost.push(shown(key))).await?;
                 }
-                listing.objects.verify(client, &mut |name| lost.push(name)).await
+                self.kubernetes.verify(&listing.objects, client, &mut |name| lost.push(name)).await
             };
             if let Err(failed) = interruptible("interrupted", verify).await {
                 goal.left(
@@ -326,10 +332,10 @@ impl Run<'_> {
         })
     }
 
-    /// Says how to go on after a write has failed. A namespace has no journal: its plan is made from what is missing.
+    /// Says how to go on after a write has failed. A selection of objects has no journal: its plan is made from what is missing.
     fn unfinished(&self, failed: Failed, target: &str) -> Failed {
         let request = self.request;
-        let how = if request.is_namespace {
+        let how = if request.is_by_object {
             request.again(target)
         } else {
             "the same command with --resume".to_owned()

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Serialize, de::IgnoredAny};
 
-use super::{Decoded, is_binary_object};
+use super::{CBOR, Decoded, PROTOBUF};
+
+/// The first bytes of an object that the API server has encrypted.
+const SEALED: &[u8] = b"k8s:enc:";
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) enum Object {}
@@ -13,7 +16,9 @@ pub(crate) fn decode(value: &[u8]) -> Decoded {
     let has_head = |fields: BTreeMap<String, IgnoredAny>| {
         ["apiVersion", "kind", "metadata"].iter().all(|name| fields.contains_key(*name))
     };
-    if is_binary_object(value) || serde_json::from_slice(value).is_ok_and(has_head) {
+    if [SEALED, PROTOBUF, CBOR].iter().any(|start| value.starts_with(start))
+        || serde_json::from_slice(value).is_ok_and(has_head)
+    {
         Decoded::Unreadable(usertext::needs_feature("whose decoding", "kubernetes"))
     } else {
         Decoded::Other

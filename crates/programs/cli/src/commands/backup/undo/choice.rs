@@ -133,6 +133,15 @@ impl Search<'_> {
                 );
                 choice.not_checked.push(what);
             }
+            let unread = found.unread_after(deletion).filter(|key| !deletion.has(key));
+            if let Some(names) =
+                counted(Vec::from_iter(unread).into_iter().map(|key| shown(key)), "encrypted object")
+            {
+                let what = format!(
+                    "whether the deletion also took {names}; --encryption-provider-config shows their owners"
+                );
+                choice.not_checked.push(what);
+            }
             choice.rest.extend(deletion.rest.iter().cloned());
             choice.waiting.extend(deletion.waiting.iter().cloned());
             choice.is_wider |= deletion.is_wider;
@@ -182,20 +191,20 @@ impl Search<'_> {
     }
 
     async fn search(&self, past: &mut Past<'_>, ranges: &[KeyRange], since: Since) -> Done<Deletions> {
-        let (namespace, is_namespace) = (self.kubernetes.namespace(), self.request.is_namespace);
-        let names = |key: &[u8]| if is_namespace { self.kubernetes.names(key) } else { self.undo.names(key) };
+        let (selected, is_by_object) = (self.kubernetes.selected(), self.request.is_by_object);
+        let names = |key: &[u8]| if is_by_object { self.kubernetes.names(key) } else { self.undo.names(key) };
         // The comparison says that Mainstay's own keys stay as they are.
-        let accompanies = |key: &[u8]| match &namespace {
-            Some(namespace) => namespace.key == key,
+        let accompanies = |key: &[u8]| match &selected {
+            Some(selected) => selected.namespace.as_ref().is_some_and(|(own, _)| own == key),
             None => Own::of(key).is_some() && self.undo.ranges().iter().any(|range| range.contains(key)),
         };
-        let overwritten_min = match (is_namespace, self.undo.is_one_key) {
-            (true, _) => u64::MAX,
-            (false, true) => 1,
+        let overwritten_min = match (self.is_one(), is_by_object) {
+            (true, _) => 1,
+            (false, true) => u64::MAX,
             (false, false) => LARGE_KEYS,
         };
         let scope =
-            Scope { names: &names, has_dependents: is_namespace, accompanies: &accompanies, overwritten_min };
+            Scope { names: &names, has_dependents: is_by_object, accompanies: &accompanies, overwritten_min };
         let links = |pair: &KeyValue| self.kubernetes.links(pair);
         let mut ledgers = Vec::new();
         for range in ranges {
@@ -210,18 +219,21 @@ impl Search<'_> {
         Ok(Deletions::new(ledgers, &scope))
     }
 
-    /// The deletion that is undone by default. For a namespace, that of the namespace itself, unless one object is named.
+    /// Whether the user has named one key or one object.
+    fn is_one(&self) -> bool {
+        self.undo.is_one_key || self.kubernetes.selected().is_some_and(|own| own.object.is_some())
+    }
+
+    /// The deletion that is undone by default.
     fn newest<'d>(&self, found: &'d Deletions) -> Option<&'d Deletion> {
-        let Some(namespace) = self.kubernetes.namespace().filter(|own| own.object.is_none()) else {
-            return found.all.last();
-        };
-        let of_namespace = found.all.iter().rfind(|deletion| deletion.has(&namespace.key));
-        of_namespace.or(found.all.last().filter(|_| !self.kubernetes.names(&namespace.key)))
+        let namespace = self.kubernetes.selected().and_then(|own| own.namespace).filter(|_| !self.is_one());
+        found.newest(namespace.as_ref().map(|(key, _)| &key[..]))
     }
 
     fn title(&self, deletion: &Deletion) -> Option<String> {
-        let namespace = self.kubernetes.namespace()?;
-        let what = if deletion.has(&namespace.key) { namespace.title } else { namespace.object? };
+        let selected = self.kubernetes.selected()?;
+        let namespace = selected.namespace.filter(|(key, _)| deletion.has(key));
+        let what = namespace.map(|(_, name)| format!("the namespace {name}")).or(selected.object)?;
         let when = match deletion.period.when {
             When::At(time) => format!(" at {time}"),
             When::Before(time) => format!(", which was before {time}"),
@@ -234,12 +246,12 @@ impl Search<'_> {
     fn offer(&self, found: &Deletions) -> Done<i64> {
         let request = self.request;
         let change_back = found.overwrites.last().map(|overwrite| {
-            let only = if self.undo.is_one_key { "" } else { " --only changed" };
+            let only = if self.is_one() { "" } else { " --only changed" };
             request.again(&format!("--before {}{only}", overwrite.period.first))
         });
         let Some(newest) = self.newest(found) else { return Err(self.no_deletion(found, change_back)) };
         let first = newest.period.first;
-        if found.unknown_until > newest.period.last || request.is_namespace && !newest.is_exact {
+        if found.unknown_until > newest.period.last || request.is_by_object && !newest.is_exact {
             let until = found.unknown_until;
             return Err(Failed::new(format!(
                 "not done: revisions up to {until} are compacted and not in the backup, so the last deletion may be missing"
@@ -247,9 +259,20 @@ impl Search<'_> {
             .next(format!("again when the backup is current; or {}", request.again(&deletion_flags([first])))));
         }
         let mut others: Vec<&Deletion> = found.all.iter().filter(|one| one.period.first != first).collect();
-        others.retain(|deletion| missing(deletion) > 0);
+        others.retain(|deletion| deletion.missing() > 0);
+        let is_named = self.undo.is_one_key || request.has_resources;
+        if newest.may_be_clean_up && !is_named && (newest.missing() > 0 || !others.is_empty()) {
+            let likely = others.iter().rfind(|deletion| !deletion.may_be_clean_up).unwrap_or(&newest);
+            let command = request.again(&deletion_flags([likely.period.first]));
+            return Err(Failed::new(
+                "not done: the newest deletion may be a controller's clean-up, and not the mistake",
+            )
+            .next(format!(
+                "--resource with the object; or the revision of the mistake's row, as in: {command}"
+            )));
+        }
         // Going on to it by itself would make a repeated command bring back more each time.
-        if let Some(largest) = others.into_iter().max_by_key(|deletion| missing(deletion)) {
+        if let Some(largest) = others.into_iter().max_by_key(|deletion| deletion.missing()) {
             let command = request.again(&deletion_flags([largest.period.first]));
             output::eprint_text(&format!(
                 "For other deletions, give --deletion once for each row: {command}\n"
@@ -258,7 +281,7 @@ impl Search<'_> {
         if let Some(command) = change_back {
             output::eprint_text(&format!("To take back the last change: {command}\n"));
         }
-        if !request.is_namespace {
+        if !request.is_by_object {
             let keys = listing::keys(newest.keys().count() as u64);
             output::eprint_text(&format!("The newest deletion took {keys} at revision {first}.\n"));
         }
@@ -272,13 +295,14 @@ impl Search<'_> {
                 (format!("; revisions up to {last} are compacted"), "--from with a backup that has them; or ")
             }
         };
-        if let Some(namespace) = self.kubernetes.namespace() {
-            let what = namespace.object.unwrap_or(namespace.title);
-            let row = if found.all.is_empty() { "" } else { "--deletion with a revision of the list; or " };
-            return Failed::new(format!("the history does not show when {what} was deleted{compacted}"))
-                .next(format!(
-                    "{row}{from}--revision N, or --at TIME with a backup, for the state to go back to"
-                ));
+        if let Some(selected) = self.kubernetes.selected() {
+            let namespace = selected.namespace.map(|(_, name)| format!("the namespace {name}, or in it"));
+            let what = selected.object.or(namespace).unwrap_or_else(|| "these objects".to_owned());
+            let state =
+                || format!("{from}--revision N, or --at TIME with a backup, for the state to go back to");
+            return Failed::new(format!("the history shows no deletion of {what}{compacted}")).next(
+                change_back.map_or_else(state, |command| format!("to take back the last change: {command}")),
+            );
         }
         let (place, wider) = if self.undo.is_one_key {
             ("of this key", format!("{}; or ", as_prefix(self.request.context)))
@@ -299,16 +323,12 @@ impl Search<'_> {
 
     /// The newest and the largest deletions, and the newest overwrites.
     fn list(&self, found: &Deletions, since: Since) -> String {
-        let mut listed: Vec<&Deletion> = found.all.iter().rev().collect();
-        if let Some(older) = listed.get_mut(NEWEST_MAX..) {
-            older.sort_by_cached_key(|deletion| Reverse((missing(deletion), deletion.keys().count())));
-        }
-        let cut = listed.len().saturating_sub(NEWEST_MAX + LARGEST_MAX);
-        listed.truncate(NEWEST_MAX + LARGEST_MAX);
+        let listed = found.notable(NEWEST_MAX, LARGEST_MAX);
+        let cut = found.all.len() - listed.len();
         let mut rows: Vec<(Period, String, &Bytes)> = Vec::new();
         for deletion in listed {
             let (count, example) = (deletion.keys().count(), &deletion.root);
-            let again = match count - missing(deletion) {
+            let again = match count - deletion.missing() {
                 0 => String::new(),
                 back => format!(", {back} written again"),
             };
@@ -341,8 +361,4 @@ impl Search<'_> {
         }
         text + "\n"
     }
-}
-
-fn missing(deletion: &Deletion) -> usize {
-    deletion.keys().filter(|taken| !taken.is_back).count()
 }

@@ -1,5 +1,5 @@
 //! Prints the differences of an undo. Those of keys are read from its journal one by one, so that memory stays bounded.
-//! Values are never printed: they may be secrets.
+//! The values of keys are never printed: they may be secrets.
 
 use backup::{
     Time,
@@ -36,8 +36,10 @@ pub(super) enum Sort {
 /// A key or an object that differs.
 pub(super) struct Line {
     pub(super) key: Bytes,
-    /// The kind and the name, in an undo of a namespace.
+    /// The kind and the name, if objects are selected. The name follows its namespace, unless that is selected.
     pub(super) object: Option<(String, String)>,
+    /// The paths of the fields that are changed back, and their changes in words.
+    pub(super) fields: Option<(Vec<String>, String)>,
     pub(super) action: Action,
     /// Its name in JSON.
     pub(super) outcome: &'static str,
@@ -98,12 +100,13 @@ impl Line {
             Sort::Pending | Sort::Written => action_name(self.action),
             Sort::LeftOut if self.outcome == "stays" => "stays",
             Sort::LeftOut => "left out",
-            Sort::Blocked if self.object.is_some() => "cannot return",
+            Sort::Blocked if self.object.is_some() && self.action == Action::BringBack => "cannot return",
             Sort::Blocked | Sort::Failed => "not written",
         };
         let width = if self.object.is_some() { 13 } else { 11 };
-        let why =
-            if self.why.is_empty() { String::new() } else { format!("  ({})", shown(self.why.as_bytes())) };
+        let changes = self.fields.as_ref().map(|(_, text)| format!("undoes {text}"));
+        let why = Some(self.why.clone()).filter(|why| !why.is_empty()).or(changes);
+        let why = why.map(|why| format!("  ({})", shown(why.as_bytes()))).unwrap_or_default();
         format!("{word:width$}  {}{why}\n", self.title())
     }
 
@@ -112,6 +115,7 @@ impl Line {
         kv::put_bytes(&mut fields, "key", &self.key);
         fields.insert("action".into(), json!(action_name(self.action).replace(' ', "_")));
         fields.insert("outcome".into(), json!(self.outcome));
+        fields.extend(self.fields.as_ref().map(|(paths, _)| ("fields".into(), json!(paths))));
         if self.object.is_some() || self.sort == Sort::Blocked {
             fields.insert("reason".into(), json!(Some(&self.why).filter(|why| !why.is_empty())));
         }
@@ -147,7 +151,7 @@ impl Totals {
 
 /// All differences of an undo.
 pub(super) struct Listing {
-    /// `None` for a namespace.
+    /// `None` if objects are selected.
     pub(super) changes: Option<Changes>,
     pub(super) objects: Objects,
     /// The state that it goes back to: its revision, its time or that of the deletion, and its description.
@@ -161,7 +165,15 @@ impl Listing {
         let keys = self.changes.iter().flat_map(Changes::iter).map(|change| {
             let change = change?;
             let (outcome, sort, why) = words(change.outcome);
-            Ok(Line { key: change.key, object: None, action: change.action, outcome, sort, why })
+            Ok(Line {
+                key: change.key,
+                object: None,
+                fields: None,
+                action: change.action,
+                outcome,
+                sort,
+                why,
+            })
         });
         keys.chain(self.objects.lines().map(Ok))
     }

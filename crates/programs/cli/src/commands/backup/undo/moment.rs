@@ -1,5 +1,6 @@
 //! Finds the state to go back to and its source, and reads histories.
 
+use advice::{advice, mainstay};
 use backup::{
     Time, Until,
     history::{Event, Since, When},
@@ -43,6 +44,18 @@ impl<'a> Past<'a> {
             None => Timeline::open(self.context, false).await?.up_to_now(),
         };
         Ok(self.timeline.insert(timeline))
+    }
+
+    /// Comes before any advice to wait.
+    pub(super) async fn warn_without_backup(&mut self) -> Done {
+        if !self.timeline().await?.has_source() {
+            self.context.tell(advice!(
+                "Warning: without a backup, only the cluster's history is left, of which Kubernetes keeps five to ten minutes. \
+                 Before you wait for anything, keep it with `{}`; --from FILE --other-cluster reads that\n",
+                mainstay!("etcdctl snapshot save FILE")
+            ));
+        }
+        Ok(())
     }
 }
 

@@ -6,13 +6,14 @@ use backup::undo::{Action, Changes, Goal, Live, Undo, deletions::Links};
 use batch::Write;
 use bytes::Bytes;
 use client::Client;
+use kube_encryption::Key;
 use kube_model::clock::Moment;
-use kube_undo::{Error, Object, Obstacle, Outcome, Plan, Reader, Request, Selection, States, Step, Wanted};
+use kube_undo::{Error, Obstacle, Outcome, Plan, Reader, Request, Selection, States, Step, Wanted};
 use proto::mvccpb::KeyValue;
 
 use super::{
-    Input, NAMED_MAX, Namespace,
-    listing::{Line, Sort},
+    Input, NAMED_MAX, Selected,
+    listing::{Line, Sort, counted},
     moment::Past,
 };
 use crate::{
@@ -21,7 +22,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    kubernetes::is_binary_object,
+    kubernetes::describe,
     output::{self, shown},
 };
 
@@ -35,7 +36,7 @@ impl From<Error> for Failed {
     }
 }
 
-/// The API server, and the objects that `--namespace` selects.
+/// The API server, and the objects that `--namespace` and `--resource` select.
 pub(super) struct Kubernetes<'a> {
     server: &'a ApiServer,
     selection: Option<Selection>,
@@ -46,26 +47,33 @@ pub(super) struct Objects {
     states: States,
     plan: Plan,
     is_by_key: bool,
+    is_of_deletions: bool,
+    /// The namespace that is selected.
+    namespace: Option<String>,
 }
 
 impl<'a> Kubernetes<'a> {
     pub(super) fn new(context: &Context, server: &'a ApiServer) -> Done<Kubernetes<'a>> {
         let flags = &context.flags;
-        let parse = || Selection::parse(&server.root, flags.get(flag::NAMESPACE), flags.get(flag::RESOURCE));
-        Ok(Kubernetes { server, selection: flags.changed(flag::NAMESPACE).then(parse).transpose()? })
+        let (namespace, resources) =
+            (flags.changed(flag::NAMESPACE).then(|| flags.get(flag::NAMESPACE)), flags.get(flag::RESOURCE));
+        let parse = || Selection::parse(&server.root, namespace, resources);
+        Ok(Kubernetes {
+            server,
+            selection: (namespace.is_some() || !resources.is_empty()).then(parse).transpose()?,
+        })
     }
 
     pub(super) async fn resolve(&mut self, client: &Client) -> Done {
         if let Some(selection) = &mut self.selection {
-            selection.resolve(client).await?;
+            selection.resolve(client, self.server).await?;
         }
         Ok(())
     }
 
-    pub(super) fn namespace(&self) -> Option<Namespace> {
-        self.selection.as_ref().map(|selection| Namespace {
-            key: selection.namespace_key(),
-            title: format!("the namespace {}", selection.namespace),
+    pub(super) fn selected(&self) -> Option<Selected> {
+        self.selection.as_ref().map(|selection| Selected {
+            namespace: selection.namespace_key().zip(selection.namespace.clone()),
             object: selection.only_object().map(str::to_owned),
         })
     }
@@ -76,27 +84,18 @@ impl<'a> Kubernetes<'a> {
 
     /// The prefix of the API server below which a key lies, judged by the key alone.
     pub(super) fn root_of(&self, key: &[u8]) -> Option<String> {
-        let key = str::from_utf8(key).ok()?;
-        Some(key[..self.server.root_len(key, false)?].to_owned())
-    }
-
-    fn object(&self, pair: &KeyValue) -> Option<Object> {
-        let is_binary = is_binary_object(&pair.value);
-        let key = str::from_utf8(&pair.key).ok().filter(|_| is_binary || pair.value.starts_with(b"{"))?;
-        let object = Object::new(&key[..self.server.root_len(key, is_binary)?], pair.clone());
-        Some(object).filter(|object| is_binary || object.has_type())
+        self.server.root_of(key, false).map(str::to_owned)
     }
 
     pub(super) fn is_object(&self, key: &[u8], value: &[u8]) -> bool {
-        let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-        self.object(&KeyValue { key, value, ..KeyValue::default() }).is_some()
+        self.server.recognize(key, value).is_some()
     }
 
     pub(super) fn links(&self, pair: &KeyValue) -> Option<Links> {
-        self.object(pair).map(|object| object.links())
+        self.server.recognize(&pair.key, &pair.value).map(|object| object.links())
     }
 
-    /// Takes the objects out of the differences of keys, or reads those of the namespace.
+    /// Takes the objects out of the differences of keys, or reads the selected ones.
     pub(super) async fn plan(
         &self,
         undo: &Undo<'_>,
@@ -115,8 +114,9 @@ impl<'a> Kubernetes<'a> {
                     let survives = survives(&pending.pair.key)
                         || is_resumed && input.is_of_deletions && pending.shown != 0;
                     let shown = is_resumed.then_some(pending.shown);
-                    wanted.extend(self.object(&pending.pair).map(|object| Wanted {
-                        object,
+                    let object = self.server.recognize(&pending.pair.key, &pending.pair.value);
+                    wanted.extend(object.map(|own| Wanted {
+                        object: own.with_pair(pending.pair),
                         survives,
                         shown,
                     }));
@@ -127,7 +127,7 @@ impl<'a> Kubernetes<'a> {
                     if pair.lease == 0 {
                         let survives = survives(&pair.key);
                         wanted.push(Wanted {
-                            object: Object::new(&selection.root, pair),
+                            object: self.server.object(&selection.root, pair),
                             survives,
                             shown: None,
                         });
@@ -147,35 +147,48 @@ impl<'a> Kubernetes<'a> {
                     (input.revision, input.time) = (read.revision, read.time);
                     state = Some(read);
                 }
-                let live = Reader::live(undo.client, &selection.root);
+                let live = Reader::live(undo.client, self.server, &selection.root);
                 (wanted, created) =
                     selection.at(Reader { stored: state.as_ref(), revision: input.revision, ..live }).await?;
             }
             _ => {}
         }
         self.selection.iter().try_for_each(|selection| selection.check_readable(&wanted))?;
-        let (states, is_by_key) =
-            (States::gather(undo.client, wanted, created).await?, self.selection.is_none());
-        let request = Request { actions: undo.actions, is_by_key, now: Moment::now(), refusal: &|_| None };
-        let plan = Plan::new(&request, &states);
-        let keys = plan.steps.iter().flat_map(|step| step.puts.iter().map(|put| &put.key).chain([&step.key]));
+        let mut states = States::gather(undo.client, self.server, wanted, created).await?;
+        if !input.is_of_deletions {
+            let revision = changes.as_ref().map_or(input.revision, |changes| changes.revision);
+            states.follow(Some(past).filter(|_| !undo.other_cluster), self.server, revision).await?;
+        }
+        let mut objects = Objects {
+            states,
+            plan: Plan::default(),
+            is_by_key: self.selection.is_none(),
+            is_of_deletions: input.is_of_deletions,
+            namespace: self.selection.as_ref().and_then(|selection| selection.namespace.clone()),
+        };
+        objects.decide(undo.actions, &|_| None);
+        let keys = objects
+            .plan
+            .steps
+            .iter()
+            .flat_map(|step| step.puts.iter().map(|put| &put.key).chain([&step.key]));
         changes.map_or(Ok(()), |changes| changes.keep_objects(&keys.collect()))?;
-        Ok(Objects { states, plan, is_by_key })
+        Ok(objects)
     }
 
     /// Plans again, without the objects that the API server may be unable to read.
     pub(super) fn refuse(&self, objects: &mut Objects, actions: &[Action], findings: &mut Findings) -> Done {
         let value = |put: &Write| put.value.clone().unwrap_or_default();
         let refusal = |put: &Write| self.server.refusal(findings, &put.key, &value(put));
-        let request =
-            Request { actions, is_by_key: objects.is_by_key, now: Moment::now(), refusal: &refusal };
-        objects.plan = Plan::new(&request, &objects.states);
+        objects.decide(actions, &refusal);
         // Objects that a controller makes again need no cure.
         let mut needs = Needs::default();
         for step in &objects.plan.steps {
             let Outcome::Blocked(Obstacle::KeyMissing(why)) = &step.outcome else { continue };
-            if let Some(namespace) = self.namespace().filter(|namespace| namespace.key == step.key) {
-                return Err(Failed::new(format!("{} cannot return, because {why}", namespace.title)).next(
+            if let Some((_, name)) =
+                self.selected().and_then(|own| own.namespace).filter(|(key, _)| *key == step.key)
+            {
+                return Err(Failed::new(format!("the namespace {name} cannot return, because {why}")).next(
                     "--encryption-provider-config with the API server's file, once that has the provider identity",
                 ));
             }
@@ -184,9 +197,34 @@ impl<'a> Kubernetes<'a> {
         findings.retain(&needs);
         Ok(())
     }
+
+    pub(super) async fn write(
+        &self,
+        objects: &mut Objects,
+        undo: &Undo<'_>,
+        report: &mut dyn FnMut(),
+    ) -> Done {
+        Ok(objects.plan.write(undo.client, self.server, &|key| undo.names(key), report).await?)
+    }
+
+    pub(super) async fn verify(
+        &self,
+        objects: &Objects,
+        client: &Client,
+        lost: &mut dyn FnMut(String),
+    ) -> Done {
+        Ok(objects.plan.verify(client, self.server, &mut |step| lost(objects.title(step))).await?)
+    }
 }
 
 impl Objects {
+    fn decide(&mut self, actions: &[Action], refusal: &dyn Fn(&Write) -> Option<String>) {
+        let Objects { is_by_key, is_of_deletions, .. } = *self;
+        let request =
+            Request { actions, is_by_key, is_of_deletions, now: Moment::now(), seal: Key::seal, refusal };
+        self.plan = Plan::new(&request, &self.states);
+    }
+
     /// The steps in the order of writing, and then the others.
     pub(super) fn lines(&self) -> impl Iterator<Item = Line> {
         let written: Vec<usize> = self.plan.waves.values().flatten().flatten().copied().collect();
@@ -199,6 +237,7 @@ impl Objects {
         let (outcome, sort, why) = match &step.outcome {
             Outcome::Write(outcome) => super::listing::words(*outcome),
             Outcome::Recreated => ("recreated", Sort::LeftOut, "its controller makes a new one".to_owned()),
+            Outcome::Finished => ("finished", Sort::LeftOut, "its work is finished".to_owned()),
             // The user has asked for this very key, at a moment that is too late.
             Outcome::WasDeleting if self.is_by_key => (
                 "was_deleting",
@@ -213,8 +252,12 @@ impl Objects {
             }
             Outcome::Blocked(obstacle) => (obstacle.name(), Sort::Blocked, obstacle.to_string()),
         };
-        let object = (!self.is_by_key).then(|| (step.kind.clone(), step.name.clone()));
-        Line { key: step.key.clone(), object, action: step.action, outcome, sort, why }
+        let is_known = step.namespace.is_empty() || self.namespace.as_ref() == Some(&step.namespace);
+        let name = if is_known { step.name.clone() } else { format!("{}/{}", step.namespace, step.name) };
+        let object = (!self.is_by_key).then(|| (step.kind.clone(), name));
+        let paths = step.fields.iter().map(|field| field.path.clone());
+        let fields = describe(step.fields.iter()).map(|text| (paths.collect(), text));
+        Line { key: step.key.clone(), object, fields, action: step.action, outcome, sort, why }
     }
 
     fn title(&self, step: &Step) -> String {
@@ -251,6 +294,11 @@ impl Objects {
                  deleted, and may delete an object with several owners as soon as the others are gone\n",
             );
         }
+        let unread =
+            Vec::from_iter(self.plan.pending().filter(|step| step.is_unread).map(|step| self.title(step)));
+        if let Some(names) = counted(unread.into_iter(), "encrypted or unknown object") {
+            text.push_str(&format!("Not checked: the owners and the finalizers of {names}\n"));
+        }
         for key in self.states.hidden.iter().take(NAMED_MAX) {
             text.push_str(&format!(
                 "Not checked: whether {} exists: this user may not read it\n",
@@ -270,13 +318,5 @@ impl Objects {
             ));
         }
         text
-    }
-
-    pub(super) async fn write(&mut self, undo: &Undo<'_>, report: &mut dyn FnMut()) -> Done {
-        Ok(self.plan.write(undo.client, &|key| undo.names(key), report).await?)
-    }
-
-    pub(super) async fn verify(&self, client: &Client, lost: &mut dyn FnMut(String)) -> Done {
-        Ok(self.plan.verify(client, &mut |step| lost(self.title(step))).await?)
     }
 }

@@ -43,11 +43,13 @@ pub(super) enum Target {
 
 pub(super) struct Request<'a> {
     pub(super) context: &'a Context,
-    /// For a namespace, the API server's prefix.
+    /// For `--namespace` and `--resource`, the API server's prefix.
     pub(super) prefixes: Vec<Vec<u8>>,
     /// As in `get`, an argument is a key. It is then the only prefix.
     pub(super) is_one_key: bool,
-    pub(super) is_namespace: bool,
+    /// Whether those flags select objects, instead of keys.
+    pub(super) is_by_object: bool,
+    pub(super) has_resources: bool,
     pub(super) actions: Vec<Action>,
     /// Whether the user has chosen the actions.
     pub(super) has_only: bool,
@@ -57,11 +59,10 @@ pub(super) struct Request<'a> {
 impl Request<'_> {
     pub(super) fn parse(context: &Context) -> Done<Request<'_>> {
         let flags = &context.flags;
+        let by_key = [flag::KEY_PREFIXES.0, flag::RESUME.0, flag::RESTART.0, flag::INCLUDE_LEASED.0];
         let conflicts = [
-            (
-                flag::NAMESPACE.0,
-                &[flag::KEY_PREFIXES.0, flag::RESUME.0, flag::RESTART.0, flag::INCLUDE_LEASED.0][..],
-            ),
+            (flag::NAMESPACE.0, &by_key[..]),
+            (flag::RESOURCE.0, &by_key[..]),
             (flag::BEFORE.0, &[flag::AT.0, flag::REVISION.0][..]),
             (flag::DELETION.0, &[flag::AT.0, flag::REVISION.0, flag::BEFORE.0][..]),
         ];
@@ -78,13 +79,14 @@ impl Request<'_> {
             actions: actions(context)?,
             prefixes: prefixes(context)?,
             is_one_key: !context.args.is_empty(),
-            is_namespace: flags.changed(flag::NAMESPACE),
+            is_by_object: flags.changed(flag::NAMESPACE) || flags.changed(flag::RESOURCE),
+            has_resources: flags.changed(flag::RESOURCE),
             has_only: flags.changed(flag::ONLY),
             target: target(context)?,
         };
         if let Target::Deletions(chosen) = &request.target
             && request.wants_more_than_deleted()
-            && !(request.is_namespace && chosen.is_empty())
+            && !(request.is_by_object && chosen.is_empty())
         {
             return Err(Failed::misused("without a time or a revision, only deleted keys are brought back")
                 .next("--before with a revision or a time; without --only, the last changes are listed"));
@@ -171,27 +173,25 @@ fn target(context: &Context) -> Done<Target> {
 
 fn prefixes(context: &Context) -> Done<Vec<Vec<u8>>> {
     let flags = &context.flags;
-    let is_selected = flags.changed(flag::KEY_PREFIXES) || flags.changed(flag::NAMESPACE);
+    let is_by_object = flags.changed(flag::NAMESPACE) || flags.changed(flag::RESOURCE);
+    let is_selected = flags.changed(flag::KEY_PREFIXES) || is_by_object;
     let texts = match context.args.first() {
         Some(key) if is_selected => {
             return Err(Failed::misused(format!("unexpected extra argument {key:?}"))
                 .next("--prefix before each prefix"));
         }
         Some(key) => std::slice::from_ref(key),
-        None if flags.changed(flag::NAMESPACE) => {
+        None if is_by_object => {
             let root = format!("/{}/", flags.get(flag::ETCD_PREFIX).trim_matches('/')).replace("//", "/");
             return Ok(vec![root.into_bytes()]);
         }
         None if is_selected => flags.get(flag::KEY_PREFIXES),
         None => {
             return Err(Failed::misused("--prefix is missing").next(
-                "--prefix app/, --prefix '' for all keys, or one key; or --namespace NAME for Kubernetes",
+                "--prefix app/, --prefix '' for all keys, or one key; or --namespace NAME or --resource KIND/NAME for Kubernetes",
             ));
         }
     };
-    if flags.changed(flag::RESOURCE) {
-        return Err(Failed::misused("--resource needs --namespace"));
-    }
     let prefixes: Vec<Vec<u8>> = texts.iter().map(|prefix| words::to_bytes(prefix)).collect();
     let mut named = prefixes.iter().filter_map(|prefix| Own::of(prefix));
     if let Some(own) = named.find(|own| own.rules().undo == Included::Never) {

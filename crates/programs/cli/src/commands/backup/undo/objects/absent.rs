@@ -8,7 +8,7 @@ use batch::Write;
 use client::Client;
 use proto::mvccpb::KeyValue;
 
-use super::{Input, Namespace, listing::Line, moment::Past};
+use super::{Input, Selected, listing::Line, moment::Past};
 use crate::{
     change::readable::{ApiServer, Findings},
     context::Context,
@@ -27,7 +27,7 @@ impl<'a> Kubernetes<'a> {
         Ok(())
     }
 
-    pub(super) fn namespace(&self) -> Option<Namespace> {
+    pub(super) fn selected(&self) -> Option<Selected> {
         None
     }
 
@@ -60,6 +60,14 @@ impl<'a> Kubernetes<'a> {
     pub(super) fn refuse(&self, _: &mut Objects, _: &[Action], _: &mut Findings) -> Done {
         Ok(())
     }
+
+    pub(super) async fn write(&self, _: &mut Objects, _: &Undo<'_>, _: &mut dyn FnMut()) -> Done {
+        Ok(())
+    }
+
+    pub(super) async fn verify(&self, _: &Objects, _: &Client, _: &mut dyn FnMut(String)) -> Done {
+        Ok(())
+    }
 }
 
 impl Objects {
@@ -73,13 +81,5 @@ impl Objects {
 
     pub(super) fn notes(&self, _: &str) -> String {
         String::new()
-    }
-
-    pub(super) async fn write(&mut self, _: &Undo<'_>, _: &mut dyn FnMut()) -> Done {
-        Ok(())
-    }
-
-    pub(super) async fn verify(&self, _: &Client, _: &mut dyn FnMut(String)) -> Done {
-        Ok(())
     }
 }

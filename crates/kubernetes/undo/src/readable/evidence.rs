@@ -4,17 +4,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use client::{Client, Reason, prefix_end};
-use kube_model::object::{list, text};
-use proto::{etcdserverpb as pb, mvccpb::KeyValue};
+use proto::etcdserverpb as pb;
 
 use super::{
-    judge::{Evidence, Signs},
+    judge::{Evidence, InFile, Signs},
     provider::Provider,
 };
-use crate::{
-    fail::Done,
-    kubernetes::{self, Decoded, split},
-};
+use crate::{error::Error, objects::split, server::ApiServer};
 
 /// The number of objects in a page, at most. The first page has one, which usually decides.
 const PAGE_KEYS_MAX: i64 = 256;
@@ -23,10 +19,11 @@ const SERVER_LEASES: &str = "leases/kube-system/apiserver-";
 
 /// The cluster.
 #[derive(Clone, Copy)]
-pub(crate) struct Store<'a> {
-    pub(crate) client: &'a Client,
+pub struct Store<'a> {
+    /// Its client.
+    pub client: &'a Client,
     /// The prefixes that are undone, which the user may read.
-    pub(crate) prefixes: &'a [Vec<u8>],
+    pub prefixes: &'a [Vec<u8>],
 }
 
 fn below(prefix: &[u8]) -> pb::RangeRequest {
@@ -40,7 +37,7 @@ fn after(key: &[u8]) -> Bytes {
 
 impl Store<'_> {
     /// `None` if the user may not read the range.
-    async fn range(&self, request: pb::RangeRequest) -> Done<Option<pb::RangeResponse>> {
+    async fn range(&self, request: pb::RangeRequest) -> Result<Option<pb::RangeResponse>, Error> {
         match self.client.range(request).await {
             Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(None),
             read => Ok(Some(read?)),
@@ -48,37 +45,44 @@ impl Store<'_> {
     }
 
     /// Reads the objects below the prefix of a resource, until all wanted providers were seen.
-    pub(super) async fn evidence(&self, resource: &[u8], wanted: &BTreeSet<&Provider>) -> Done<Evidence> {
-        let mut evidence = Evidence::default();
-        if !self.scan(resource, wanted, &mut evidence.seen).await? {
-            evidence.is_partial = true;
-            for prefix in self.prefixes.iter().filter(|prefix| prefix.starts_with(resource)) {
-                self.scan(prefix, wanted, &mut evidence.seen).await?;
+    pub(super) async fn evidence(
+        &self,
+        server: &ApiServer,
+        root: &str,
+        resource: &[u8],
+        wanted: &BTreeSet<&Provider>,
+    ) -> Result<Evidence, Error> {
+        let (mut evidence, mut prefixes) = (Evidence::default(), vec![resource]);
+        while let Some(prefix) = prefixes.pop() {
+            let mut request = pb::RangeRequest { limit: 1, ..below(prefix) };
+            while !wanted.iter().all(|provider| evidence.seen.contains(*provider)) {
+                let Some(page) = self.range(request.clone()).await? else {
+                    if !std::mem::replace(&mut evidence.is_partial, true) {
+                        prefixes.extend(
+                            self.prefixes.iter().map(Vec::as_slice).filter(|own| own.starts_with(resource)),
+                        );
+                    }
+                    break;
+                };
+                for pair in &page.kvs {
+                    let provider = Provider::of(&pair.value);
+                    if evidence.seen.insert(provider.clone())
+                        && let Some(InFile::Absent | InFile::OtherSecret) =
+                            server.in_file(&server.object(root, pair.clone()))
+                    {
+                        evidence.not_in_file = Some(provider);
+                    }
+                }
+                let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
+                request.key = after(&last.key);
+                request.limit = PAGE_KEYS_MAX.min(4 * request.limit);
             }
         }
         Ok(evidence)
     }
 
-    /// Returns whether the user may read the prefix.
-    async fn scan(
-        &self,
-        prefix: &[u8],
-        wanted: &BTreeSet<&Provider>,
-        seen: &mut BTreeSet<Provider>,
-    ) -> Done<bool> {
-        let mut request = pb::RangeRequest { limit: 1, ..below(prefix) };
-        while !wanted.iter().all(|provider| seen.contains(*provider)) {
-            let Some(page) = self.range(request.clone()).await? else { return Ok(false) };
-            seen.extend(page.kvs.iter().map(|pair| Provider::of(&pair.value)));
-            let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
-            request.key = after(&last.key);
-            request.limit = PAGE_KEYS_MAX.min(4 * request.limit);
-        }
-        Ok(true)
-    }
-
     /// Looks at the first object of each resource, and at the API servers' Leases.
-    pub(super) async fn signs(&self, root: &str) -> Done<Signs> {
+    pub(super) async fn signs(&self, root: &str) -> Result<Signs, Error> {
         let mut signs = Signs::default();
         let mut request = pb::RangeRequest { limit: 1, ..below(root.as_bytes()) };
         while let Some(first) = self.range(request.clone()).await?.and_then(|mut page| page.kvs.pop()) {
@@ -101,15 +105,16 @@ impl Store<'_> {
     }
 
     /// Whether a CRD exists, and lacks a version.
-    pub(super) async fn lacks_version(&self, definition: &str, version: &str) -> Done<bool> {
+    pub(super) async fn lacks_version(
+        &self,
+        server: &ApiServer,
+        root: &str,
+        definition: &str,
+        version: &str,
+    ) -> Result<bool, Error> {
         let page =
             self.range(pb::RangeRequest { key: definition.to_owned().into(), ..Default::default() }).await?;
-        let definition = page.and_then(|page| object(page.kvs.first()?));
-        Ok(definition
-            .is_some_and(|own| list(&own, "spec.versions").iter().all(|own| text(own, "name") != version)))
+        let pair = page.and_then(|mut page| page.kvs.pop());
+        Ok(pair.is_some_and(|pair| server.object(root, pair).lacks_version(version)))
     }
-}
-
-fn object(pair: &KeyValue) -> Option<kube_json::Value> {
-    if let Decoded::Object(tree) = kubernetes::decode(&pair.value) { Some(tree) } else { None }
 }
