@@ -69,13 +69,11 @@ fn compare(path: String, before: &Value, after: &Value, managers: &[Manager<'_>]
     }
 }
 
-/// The managers of a member. One that lists no members owns them all.
+/// The managers that list a member. If none does, it belongs to those that list no members, and so own the value as a whole.
 fn below<'a>(managers: &[Manager<'a>], member: &str) -> Vec<Manager<'a>> {
-    let step = |&(name, set): &Manager<'a>| {
-        let is_whole = set.as_object().is_none_or(|members| members.is_empty());
-        Some((name, if is_whole { set } else { set.get(member)? }))
-    };
-    managers.iter().filter_map(step).collect()
+    let listing = Vec::from_iter(managers.iter().filter_map(|&(name, set)| Some((name, set.get(member)?))));
+    let is_whole = |(_, set): &Manager<'a>| set.as_object().is_none_or(|members| members.is_empty());
+    if listing.is_empty() { managers.iter().copied().filter(is_whole).collect() } else { listing }
 }
 
 /// The names of the elements of a list, if all have one.
@@ -127,6 +125,7 @@ mod tests {
             "containers": [{"name": "web", "image": "web:1"}], "ports": [{"name": "http", "port": 80}]}});
         let owned = json!({"f:containers": {"k:{\"name\":\"web\"}": {"f:image": {}}}, "f:ports": {"k:{\"port\":81}": {}}});
         let managed = json!([{"manager": "helm", "fieldsV1": {"f:spec": owned}},
+            {"manager": "creator", "fieldsV1": {"f:spec": {"f:containers": {}}}},
             {"manager": "hpa", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]);
         let after = json!({"metadata": {"generation": 2, "managedFields": managed}, "spec": {"replicas": 5, "args": ["b"],
             "emptyDir": {}, "containers": [{"name": "web", "image": "web:2"}], "ports": [{"name": "http", "port": 81}]}});

@@ -116,7 +116,8 @@ func TestUndoReachesAcrossARestore(t *testing.T) {
 	u.has(expected)
 }
 
-// TestUndoNeverWritesADeletion has the revisions in which Kubernetes deletes a CRD, which is then installed again.
+// TestUndoNeverWritesADeletion has the revisions in which Kubernetes deletes a CRD and at last its APIService. The CRD is
+// then installed again.
 func TestUndoNeverWritesADeletion(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	u := startUndoing(t, harness.MustTarget(t), harness.Options{})
@@ -125,6 +126,9 @@ func TestUndoNeverWritesADeletion(t *testing.T) {
 		return `{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{` + metadata + `},"spec":{"versions":[{"name":"v1"}]}}`
 	}
 	remove := func() (removal string) {
+		const service = "/registry/apiregistration.k8s.io/apiservices/v1.shop.example"
+		u.put(service, `{"apiVersion":"apiregistration.k8s.io/v1","kind":"APIService","metadata":{"uid":"s","labels":{"kube-aggregator.kubernetes.io/automanaged":"true"}}}`, 0)
+		defer u.delete(service, "")
 		u.put(definition, crd(`"uid":"old","deletionTimestamp":"2026-01-01T00:00:00Z"`), 0)
 		u.delete(till, "")
 		u.delete(definition, "")

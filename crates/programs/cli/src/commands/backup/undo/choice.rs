@@ -260,7 +260,10 @@ impl Search<'_> {
         }
         let mut others: Vec<&Deletion> = found.all.iter().filter(|one| one.period.first != first).collect();
         others.retain(|deletion| deletion.missing() > 0);
-        let is_named = self.undo.is_one_key || request.has_resources;
+        let namespace = self.kubernetes.selected().and_then(|own| own.namespace);
+        let is_named = self.undo.is_one_key
+            || request.has_resources
+            || namespace.is_some_and(|(key, _)| newest.has(&key));
         if newest.may_be_clean_up && !is_named && (newest.missing() > 0 || !others.is_empty()) {
             let likely = others.iter().rfind(|deletion| !deletion.may_be_clean_up).unwrap_or(&newest);
             let command = request.again(&deletion_flags([likely.period.first]));

@@ -50,7 +50,7 @@ impl<'a> Past<'a> {
     pub(super) async fn warn_without_backup(&mut self) -> Done {
         if !self.timeline().await?.has_source() {
             self.context.tell(advice!(
-                "Warning: without a backup, only the cluster's history is left, of which Kubernetes keeps five to ten minutes. \
+                "Warning: no backup was found, so only the cluster's history is left, of which Kubernetes keeps five to ten minutes. \
                  Before you wait for anything, keep it with `{}`; --from FILE --other-cluster reads that\n",
                 mainstay!("etcdctl snapshot save FILE")
             ));
