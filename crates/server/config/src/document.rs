@@ -5,7 +5,8 @@ use serde_json::Value as Json;
 use serde_saphyr::{DuplicateKeyPolicy, Error, Options};
 use usertext::encoding;
 
-/// Maximum number of values that aliases may expand to. Otherwise a few lines of YAML could exhaust the memory.
+/// Aliases may expand to this many values, and to one more for each byte of the file. Otherwise a few lines of YAML could
+/// exhaust the memory.
 const ALIASED_MAX: usize = 2000;
 
 /// Parses all documents of a file in one of Mainstay's own formats, in any common encoding. Empty ones are left out.
@@ -45,7 +46,9 @@ pub(crate) fn parse<T: DeserializeOwned>(
     options.duplicate_keys = repeated;
     options.legacy_octal_numbers = true;
     options.with_snippet = false;
-    options.alias_limits.max_total_replayed_events = ALIASED_MAX;
+    options.alias_limits.max_total_replayed_events = ALIASED_MAX + text.len();
+    // Many entries may share one anchor.
+    options.budget.iter_mut().for_each(|budget| budget.enforce_alias_anchor_ratio = false);
     serde_saphyr::from_multiple_with_options(text, options).map_err(|error| match error.without_snippet() {
         Error::DuplicateMappingKey { key, location, .. } => {
             let key = key.as_ref().map_or_else(|| "a key".to_owned(), |key| format!("the key {key:?}"));
@@ -75,6 +78,17 @@ mod tests {
         }
         let merged = read_document(b"x: &x {a: 1, b: 1}\nz: {<<: *x, a: 2}\n").unwrap();
         assert_eq!(merged["z"], json!({"a": 2, "b": 1}));
+    }
+
+    #[test]
+    fn thousands_of_entries_share_an_anchor_but_nested_aliases_are_refused() {
+        let mut text =
+            "- &all {cacert: a, cert: b, key: c, user: d, password-file: e, backup: f}\n".to_owned();
+        text.extend((1..2000).map(|n| format!("- {{<<: *all, name: c{n}}}\n")));
+        assert_eq!(read_document(text.as_bytes()).unwrap()[1999]["backup"], "f");
+        let mut text = "a0: &a0 [x, x]\n".to_owned();
+        text.extend((0..14).map(|n| format!("a{m}: &a{m} [*a{n}, *a{n}]\n", m = n + 1)));
+        assert!(read_document(text.as_bytes()).is_err());
     }
 
     #[test]
