@@ -10,7 +10,7 @@ mod sim;
 
 use std::{any::Any, io, path::Path, sync::Arc};
 
-pub use real::RealDisk;
+pub use real::{RealDisk, displaced_files};
 use rustix::io::Errno;
 pub use sim::{CrashPlan, Fate, Fault, SimDisk, Unsynced};
 

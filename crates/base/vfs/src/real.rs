@@ -3,15 +3,16 @@
 //! The lower crates reach files only through this module. Each `open` creates a new open file description,
 //! because both kinds of locks belong to the description: if two owners shared one, both could hold the same lock.
 
+mod locked;
 mod pace;
 
 use std::{
     fs::{self, OpenOptions},
     io,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Instant,
@@ -19,6 +20,7 @@ use std::{
 
 use rustix::{buffer::spare_capacity, io::Errno};
 
+pub use self::locked::displaced_files;
 use self::pace::Pace;
 use crate::{DirEntry, Disk, File, LockKind, OpenMode};
 
@@ -45,7 +47,7 @@ impl Disk for RealDisk {
             }
         }
         // The standard library sets O_CLOEXEC, so that child processes do not keep locks.
-        Ok(Arc::new(RealFile::new(options.open(path)?)))
+        Ok(Arc::new(RealFile::new(options.open(path)?, path)))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
@@ -72,14 +74,16 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        locked::rename(from, to)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        locked::forget(path);
         fs::remove_file(path)
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
+        locked::forget(dir);
         fs::remove_dir_all(dir)
     }
 
@@ -114,11 +118,21 @@ struct RealFile {
     file: fs::File,
     pace: Pace,
     may_be_locked: AtomicBool,
+    /// Where it was opened.
+    path: PathBuf,
+    /// Set once it is locked.
+    identity: OnceLock<Option<Arc<locked::Identity>>>,
 }
 
 impl RealFile {
-    fn new(file: fs::File) -> RealFile {
-        RealFile { file, pace: Pace::default(), may_be_locked: AtomicBool::new(false) }
+    fn new(file: fs::File, path: &Path) -> RealFile {
+        RealFile {
+            file,
+            pace: Pace::default(),
+            may_be_locked: AtomicBool::new(false),
+            path: path.to_owned(),
+            identity: OnceLock::new(),
+        }
     }
 }
 
@@ -203,11 +217,15 @@ impl File for RealFile {
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         self.may_be_locked.store(true, Ordering::Relaxed);
-        match kind {
+        let is_locked = match kind {
             LockKind::Flock => os::file::try_flock(&self.file, false),
             LockKind::SharedFlock => os::file::try_flock(&self.file, true),
             LockKind::OpenFileDescription => os::file::try_lock_description(&self.file),
+        }?;
+        if is_locked {
+            self.identity.get_or_init(|| locked::follow(&self.file, &self.path));
         }
+        Ok(is_locked)
     }
 }
 
@@ -355,7 +373,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         for kind in [LockKind::Flock, LockKind::OpenFileDescription] {
-            let owner = RealFile::new(fs::File::create(&path).unwrap());
+            let owner = RealFile::new(fs::File::create(&path).unwrap(), &path);
             let _inherited = owner.file.try_clone().unwrap();
             let next = RealDisk.open(&path, OpenMode::ReadWrite).unwrap();
             assert!(owner.try_lock(kind).unwrap() && !next.try_lock(kind).unwrap());
