@@ -78,13 +78,13 @@ test('fleet names each fault, and nothing else', async () => {
   const found = Object.fromEntries(JSON.parse(stdout).map(({ name, health, troubles }) => [name, [health, ...troubles.map(({ what }) => what.replace(/(does not answer):.*/, '$1'))]]));
   assert.deepEqual(found, {
     well: ['green'],
-    '<b>at risk</b>': ['amber', 'member m2 does not answer'],
-    full: ['red', 'the database is full: writes are refused'],
-    stale: ['amber', 'the newest backup is too old'],
+    '<b>at risk</b>': ['red', 'member m2 does not answer'],
+    full: ['red', 'the database is full: alarm NOSPACE (m0)'],
+    stale: ['red', 'the newest backup is too old'],
   });
   assert.match(JSON.parse(stdout).find(({ name }) => name === 'well').releases.join(), /^[1-9]\d*\.\d+\.\d+$/);
   const { stdout: text } = await run('fleet', 'clusters.yaml', ...TIMEOUT_FLAGS);
-  assert.match(text, /1 red, 2 amber, 1 green\n$/);
+  assert.match(text, /3 red, 0 amber, 1 green\n$/);
 });
 
 test('fleet shows them on a page', async () => {
@@ -96,7 +96,7 @@ test('fleet shows them on a page', async () => {
     const page = await tab(browser, { width: 360, expected: /ERR_CONNECTION_REFUSED/ });
     await page.goto(url);
     await page.getByRole('heading', { name: '3 of 4 clusters need attention' }).waitFor();
-    await page.getByText(/1 failing, 2 with warnings, 1 healthy\. Last checked at .* UTC/).waitFor();
+    await page.getByText(/3 failing, 0 with warnings, 1 healthy\. Last checked at .* UTC/).waitFor();
     await page.getByRole('heading', { name: '<b>at risk</b>' }).waitFor();
     await isAccessible(page, 'the fleet');
     const targets = await (await fetch(`${url}discovery`)).json();

@@ -160,10 +160,10 @@ try {
   faults.sort(([a], [b]) => a.localeCompare(b));
   const expected = [
     ['a member lags', 'amber', new RegExp(`^member ${follower.name} is [5-9]\\d\\d\\d entries behind$`)],
-    ['one more loss', 'amber', /^member m2 does not answer: /],
-    ['the backup is old', 'amber', /^the newest backup is too old$/],
+    ['one more loss', 'red', /^member m2 does not answer: /],
+    ['the backup is old', 'red', /^the newest backup is too old$/],
     ['the certificate expires', 'amber', /^the certificate expires in [67] days \(m0\)$/],
-    ['the quota is full', 'red', /^the database is full: writes are refused$/],
+    ['the quota is full', 'red', /^the database is full: alarm NOSPACE /],
     ['the release is unsafe', 'red', /^member m0 runs 3\.5\.2, which can corrupt data when it crashes$/],
   ];
   console.log(faults.map((fault) => `  ${fault.join(': ')}`).join('\n'));

@@ -25,14 +25,14 @@ async function start(t, count, command, flags = []) {
   return cluster;
 }
 
-/** Serves the page for a new context. Returns its address, and a function that runs a command as copied from it. */
+/** Serves the page for a new context. Returns its address, a function that runs a command as copied from it, and the process. */
 async function serve(t, cluster, ...flags) {
   const env = { MAINSTAY_CONTEXT_FILE: join(cluster.folder, 'contexts.yaml'), MAINSTAY_TIMEOUT: '20s' };
   execFileSync(program, ['context', 'add', 'shop', '--endpoints', cluster.members.map(({ url }) => url).join(), ...flags], { env });
   const ui = execFile(program, ['ui', '--context', 'shop', '-o', 'name'], { env });
   t.after(() => ui.kill());
   const [said] = await Promise.race([once(ui.stdout, 'data'), once(ui.stderr, 'data')]);
-  return [new URL(String(said)), (line) => execFileSync('/bin/bash', ['-c', line.replace('mainstay', '"$0"'), program], { env, stdio: 'pipe' })];
+  return [new URL(String(said)), (line) => execFileSync('/bin/bash', ['-c', line.replace('mainstay', '"$0"'), program], { env, stdio: 'pipe' }), ui];
 }
 
 const go = (page, path) => page.evaluate((hash) => { window.location.hash = hash; }, `#/${path}`);
@@ -107,7 +107,7 @@ test('only the holder of the token reads, with the rights of the context, and no
   }
   await cluster.call('auth/enable');
   await writeFile(join(cluster.folder, 'password'), 'secret\r\n');
-  const [url, run] = await serve(t, cluster, '--user', 'ann', '--password-file', join(cluster.folder, 'password'));
+  const [url, run, ui] = await serve(t, cluster, '--user', 'ann', '--password-file', join(cluster.folder, 'password'));
   const token = { 'x-mainstay-page': url.hash.split('=')[1] };
   const status = async (path, headers, key = 'app/color') => {
     const isCall = path.includes('/api/');
@@ -124,7 +124,7 @@ test('only the holder of the token reads, with the rights of the context, and no
   assert.throws(() => run('mainstay --context shop ui --listen 0.0.0.0:0'), /not a loopback address/);
 
   const page = await tab(browser, { expected: /Failed to load resource/ });
-  await page.goto(`${url.origin}/ui/`);
+  await page.goto(url.origin);
   await page.getByText('The token is missing').first().waitFor();
   await page.goto(url.href);
   await page.locator('.who', { hasText: 'ann' }).waitFor();
@@ -132,6 +132,10 @@ test('only the holder of the token reads, with the rights of the context, and no
   await page.getByText('What you may read').waitFor();
   assert.deepEqual(page.faults, []);
   await page.close();
+
+  const { token: root } = await cluster.call('auth/authenticate', { name: 'root', password: 'secret' });
+  await cluster.call('auth/user/changepw', { name: 'ann', password: 'other' }, root);
+  await until('the command ends with its password', () => ui.exitCode > 0);
 });
 
 test('a key stays one argument', () => {

@@ -205,9 +205,8 @@ test('space is shown in bytes', async () => {
   assert.match(await heaviest.innerText(), /1\.0 MB/);
   await heaviest.getByRole('link').click();
   await page.getByRole('navigation', { name: 'Prefix' }).waitFor();
-  // Its children are single keys, which lead nowhere.
   assert.match(await heaviest.innerText(), /1 key\s+1\.0 MB/);
-  assert.equal(await heaviest.getByRole('link').count(), 0);
+  assert.equal(await heaviest.getByRole('link').getAttribute('href'), `#/keys/${link('text/large')}`);
   await done(page);
 });
 
@@ -217,7 +216,7 @@ test('backups are shown where the member keeps some', async () => {
   await page.getByRole('heading', { name: 'The backup can be restored up to now' }).waitFor();
   assert.match(await page.locator('time').first().textContent(), /\d\d:\d\d:\d\d UTC$/);
   await page.getByRole('row', { name: /equal to the cluster|intact/ }).waitFor();
-  await page.getByText(`mainstay backup drill --to ${backups}`).waitFor();
+  await page.getByText(` backup drill --to ${backups}`).waitFor();
   await done(page);
 });
 

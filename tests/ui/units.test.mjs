@@ -89,11 +89,11 @@ test('what spans have in common', () => {
 
 test('a cluster is not healthy unless its backup is current', () => {
   const members = ['1', '2', '3'].map((id) => ({ id, name: id, learner: false, facts: { leader: '1', alarms: [] }, error: null }));
-  const state = (verdict) => judge('1', members, { verdict, headline: 'it is so', details: [], next: '' });
-  assert.equal(state('current').word, 'Healthy');
-  assert.deepEqual(['damaged', 'drill-failed'].map((verdict) => state(verdict).tone), ['warn', 'warn']);
-  for (const verdict of ['late', 'incomplete', 'empty', 'foreign', 'unknown', 'of a later release']) {
-    assert.deepEqual([state(verdict).tone, state(verdict).title, state(verdict).next.length], ['bad', 'It is so', 1], verdict);
+  const state = (verdict, health) => judge(health, '1', members, { verdict, health, headline: 'it is so', details: [], next: '' });
+  assert.equal(state('current', 'green').word, 'Healthy');
+  for (const [verdict, health, tone] of [['damaged', 'amber', 'warn'], ['late', 'red', 'bad'], ['of a later release', 'red', 'bad']]) {
+    const { title, next, ...shown } = state(verdict, health);
+    assert.deepEqual([shown.tone, title, next.length], [tone, 'It is so', 1], verdict);
   }
 });
 
@@ -124,18 +124,18 @@ test('the state of a cluster, with a next step unless it is healthy', () => {
     [[down, up], 'No quorum', 'Nothing can be written through this member', 'A quorum is 2 of 2', false],
   ]) {
     const all = members.map((more, at) => ({ id: String(at + 1), name: `m${at + 1}`, learner: false, error: null, ...more }));
-    const state = judge(String(all.length), all);
+    const state = judge('green', String(all.length), all);
     assert.deepEqual([state.word, state.title, state.hasQuorum], [word, title, hasQuorum]);
     assert.ok(state.detail.includes(detail), state.detail);
-    assert.deepEqual([state.tone === 'good', state.next.length === 0], [word === 'Healthy', word === 'Healthy'], title);
+    assert.equal(state.next.length === 0, word === 'Healthy', title);
   }
 });
 
 test('a cluster with a finding that alerts is not healthy', () => {
   const members = ['1', '2', '3'].map((id) => ({ id, name: `m${id}`, learner: false, error: null, facts: { leader: '1', alarms: [] } }));
   const finding = { id: 'member-certificate', weight: 'warn', what: 'the certificate expires in 3 days', at: ['m2'], why: 'it matters', next: 'renew it' };
-  assert.equal(judge('1', members, null, [{ ...finding, alerts: false }]).word, 'Healthy');
-  const { tone, title, next } = judge('1', members, null, [{ ...finding, alerts: true }]);
+  assert.equal(judge('green', '1', members, null, [{ ...finding, alerts: false }]).word, 'Healthy');
+  const { tone, title, next } = judge('amber', '1', members, null, [{ ...finding, alerts: true }]);
   assert.deepEqual([tone, title, next], ['warn', 'The certificate expires in 3 days (m2)', ['Renew it.']]);
 });
 

@@ -26,11 +26,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use backup::Writers;
 use doctor::{Action, Awaited, Finding, Kind, Report, Seen, Step, Vitals, Weight};
 use http::{Method, StatusCode};
 use node::Caller;
 use os::IgnorePoison;
-use proto::etcdserverpb::MemberListRequest;
+use proto::etcdserverpb::{MemberListRequest, RangeRequest};
 use routes::{Mount, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Routes};
@@ -81,6 +82,8 @@ pub(crate) struct Findings {
     /// The checks since that examination. They are counted, because a pause of the whole process is no stall.
     checks_since: AtomicU32,
     vitals: Mutex<Vitals>,
+    /// The state of the continuous backups at the last check.
+    writers: Mutex<Writers>,
     /// The names of the members by their ids, at the last examination.
     names: Mutex<BTreeMap<String, String>>,
     /// Whether the member still waits for its first quorum, after the usual time of a start.
@@ -118,6 +121,7 @@ impl Findings {
             examine_now: Notify::new(),
             checks_since: AtomicU32::new(0),
             vitals: Mutex::default(),
+            writers: Mutex::default(),
             belonging: belonging::Belonging::default(),
         })
     }
@@ -133,16 +137,17 @@ impl Findings {
                 self.examine_now.notified().await;
             }
         };
-        tokio::join!(self.check(&site, &counters, compacts), examinations);
+        tokio::join!(self.check(&site, &counters, compacts, &port), examinations);
     }
 
-    async fn check(&self, site: &Site, counters: &Counters, compacts: bool) {
+    async fn check(&self, site: &Site, counters: &Counters, compacts: bool, port: &node::Port) {
         let mut window = vitals::Window::new(counters);
         let mut recovered_ms = None;
         // Members that start together have no quorum and no backup at first, so the first check leaves out the cluster.
         let _ = timeout(FRESH_WAIT, self.examined.subscribe().changed()).await;
         let mut found = self.own();
         loop {
+            site.remember_names(&lock(&self.names));
             let named = self.named(found);
             lock(&self.announced).update(named, Instant::now());
             sleep(interval()).await;
@@ -153,6 +158,10 @@ impl Findings {
             let mut vitals = window.advance(counters, recovered_ms != recovered_before);
             vitals.is_never_compacted &= !compacts;
             *lock(&self.vitals) = vitals;
+            let request = RangeRequest { serializable: true, ..Writers::request() };
+            if let Ok(Ok(reply)) = timeout(FRESH_WAIT, crate::trust::read(port, request)).await {
+                *lock(&self.writers) = Writers::of(&reply);
+            }
             found = self.of_cluster(&site.seen().await);
         }
     }
@@ -199,6 +208,7 @@ impl Findings {
             recent.receiving.map(doctor::of_transfer)
         });
         found.extend(doctor::of_crashes(&recent.crashes));
+        found.extend(recent.is_disk_full.then(own::of_full_disk));
         found.extend((self.checks_since.load(Relaxed) > STALLED_CHECKS).then(stalled));
         found.extend(self.belonging.examine(self.summary.member_id));
         found.extend(vitals::of_log());
@@ -262,6 +272,9 @@ impl Findings {
     pub(crate) fn of_cluster(&self, seen: &[Seen]) -> Vec<Finding> {
         let mut found = doctor::as_seen_by(self.summary.member_id.0, seen);
         self.belonging.drop_guesses(&mut found);
+        if self.summary.leader().is_some() {
+            found.extend(doctor::of_writers(*lock(&self.writers), seen));
+        }
         let quotas = self.summary.quotas();
         found.extend(doctor::of_quotas_in_public(&quotas));
         if !quotas.rules.is_empty() {

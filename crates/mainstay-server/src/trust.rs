@@ -28,6 +28,7 @@ use serve::{Acceptor, Answer, Hangs, Listen, RemovedMembers, Routes, Sockets, Tl
 use tls::{Loaded, distrust::Distrust, issued, watched::HUNG_AFTER};
 use ui::Site;
 
+pub(crate) use self::stored::read;
 use self::{clients::Clients, stored::Follower};
 use crate::{pages::placement::page, support::housekeeping::Housekeeping};
 

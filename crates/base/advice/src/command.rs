@@ -1,6 +1,7 @@
 //! A suggested command, and the cluster that it is about.
 
 use cmdline::words;
+use serde::{Deserialize, Serialize};
 use usertext::escape::shell_word;
 
 /// The commands that never connect to the user's cluster. All others get its flags.
@@ -26,8 +27,10 @@ const LOCAL: [&str; 18] = [
 ];
 
 /// A command of `mainstay` for the user to run. [`mainstay!`](crate::mainstay) makes one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Command {
+    #[serde(deserialize_with = "crate::text::printable")]
     line: String,
 }
 

@@ -14,7 +14,7 @@ mod command;
 mod text;
 
 pub use command::{Cluster, Command};
-pub use text::{Advice, Builder};
+pub use text::{Advice, Builder, printable};
 
 /// A [`Command`], from what follows `mainstay` on its command line. It takes the arguments of `format!`; the caller quotes
 /// them for a shell.

@@ -2,25 +2,42 @@
 
 use std::{borrow::Cow, cell::RefCell, fmt};
 
+use serde::{Deserialize, Deserializer, Serialize};
+
 use crate::command::{Cluster, Command, PROGRAM};
 
 /// A remedy. [`advice!`](crate::advice) makes one; a string or a [`Command`] converts to one.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Advice {
     /// No text is empty, or follows another.
     parts: Vec<Part>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 enum Part {
-    Text(String),
+    Text(#[serde(deserialize_with = "printable")] String),
     Command(Command),
+}
+
+/// Reads a text that comes from a server, and may contain control characters.
+///
+/// # Errors
+/// If the value is no string.
+pub fn printable<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    Ok(usertext::escape::controls(String::deserialize(from)?.replace('\n', " ")))
 }
 
 impl Advice {
     /// Whether there is nothing to say.
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty()
+    }
+
+    /// Whether it is only text.
+    pub fn lacks_commands(&self) -> bool {
+        self.parts.iter().all(|part| matches!(part, Part::Text(_)))
     }
 
     /// Appends a text, a command or another advice.
@@ -60,16 +77,15 @@ impl Advice {
         self.parts.iter().map(text).collect()
     }
 
-    /// The form in which a member logs and sends it: a member does not know how its users reach it.
+    /// The form in which a member logs it: a member does not know how its users reach it.
     pub fn encode(&self) -> String {
         self.render(&Cluster::default())
     }
 
-    /// Reads what a member of any release has sent. A command stands in backticks; up to release 1.1, it may also follow a
-    /// colon and end the text.
+    /// Finds the commands, by their backticks, where only text is sent: in the error of a call, and in findings of release 1.2.
     pub fn decode(mut text: &str) -> Advice {
         let mut advice = Advice::default();
-        let (quoted, last) = (format!("`{PROGRAM} "), format!(": {PROGRAM} "));
+        let quoted = format!("`{PROGRAM} ");
         while let Some((before, rest)) = text.split_once(&quoted)
             && let Some(end) = closing_backtick(rest)
         {
@@ -78,13 +94,7 @@ impl Advice {
             advice.push("`");
             text = &rest[end + 1..];
         }
-        match text.split_once(&last) {
-            Some((before, line)) => {
-                advice.push(format!("{before}: "));
-                advice.push(Command::new(line.to_owned()));
-            }
-            None => advice.push(text),
-        }
+        advice.push(text);
         advice
     }
 }
@@ -201,11 +211,7 @@ mod tests {
             );
             assert_eq!(Advice::decode(&sent.encode()), sent, "{key}");
         }
-        for (sent, expected) in [
-            ("or run: mainstay member remove m3", "or run: mainstay --context=s member remove m3"),
-            ("cut off: `mainstay del 'a", "cut off: `mainstay del 'a"),
-            ("", ""),
-        ] {
+        for (sent, expected) in [("cut off: `mainstay del 'a", "cut off: `mainstay del 'a"), ("", "")] {
             assert_eq!(Advice::decode(sent).render(&staging()), expected);
         }
     }

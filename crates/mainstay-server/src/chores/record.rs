@@ -13,7 +13,7 @@ use std::{
         mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
     thread,
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use doctor::Latencies;
@@ -46,11 +46,12 @@ pub(crate) struct Keeper {
 }
 
 impl Keeper {
-    pub(crate) fn start(data_dir: &Path, site: Site) -> io::Result<Keeper> {
+    /// `written_ms` is from [`last_write`].
+    pub(crate) fn start(data_dir: &Path, written_ms: u64, site: Site) -> io::Result<Keeper> {
         let path = data_dir.join("member/mainstay").join(FILE_NAME);
         let ((stop, stops), (ends, ended)) = (channel(), channel());
         let work = move || {
-            keep(&path, &site, &stops);
+            keep(&path, written_ms, &site, &stops);
             drop((site, ends));
         };
         thread::Builder::new().name("events".into()).spawn(telemetry::scope::inherit(work))?;
@@ -65,9 +66,15 @@ impl Drop for Keeper {
     }
 }
 
-fn keep(path: &Path, site: &Site, stops: &Receiver<()>) {
+/// When the database was last written; 0 if that is not known. Must be called before the member opens it.
+pub(crate) fn last_write(database: &Path) -> u64 {
+    let time = fs::metadata(database).and_then(|about| about.modified()).ok();
+    time.and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map_or(0, |since| since.as_millis() as u64)
+}
+
+fn keep(path: &Path, written_ms: u64, site: &Site, stops: &Receiver<()>) {
     match read(path) {
-        Ok(earlier) => site.resume(earlier),
+        Ok(earlier) => site.resume(earlier, written_ms),
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => log!(Warn, "the file of events cannot be read, and is started anew",
             "path" => path.display().to_string(), "error" => error.to_string()),

@@ -7,6 +7,9 @@ use incidents::{Event, EventKind};
 /// A transfer reports every second. Its database is then installed, which reports nothing.
 const TRANSFER_SILENCE_MAX: Duration = Duration::from_secs(10);
 
+/// A full disk is recorded twice a second.
+const FULL_SILENCE_MAX: Duration = Duration::from_secs(2);
+
 /// What the events say about this moment.
 pub(super) struct Recent {
     /// How long ago each crash was.
@@ -15,6 +18,7 @@ pub(super) struct Recent {
     pub(super) receiving: Option<u64>,
     /// When the disk last became fast again.
     pub(super) disk_recovered_ms: Option<u64>,
+    pub(super) is_disk_full: bool,
 }
 
 impl Recent {
@@ -24,7 +28,8 @@ impl Recent {
 
     fn at(now_ms: u64, events: &[Event]) -> Recent {
         let age = |event: &Event| Duration::from_millis(now_ms.abs_diff(event.end_ms()));
-        let mut recent = Recent { crashes: Vec::new(), receiving: None, disk_recovered_ms: None };
+        let mut recent =
+            Recent { crashes: Vec::new(), receiving: None, disk_recovered_ms: None, is_disk_full: false };
         for event in events.iter().filter(|event| !event.is_sum) {
             match event.kind {
                 EventKind::Crashed { .. } => recent.crashes.push(age(event)),
@@ -32,6 +37,7 @@ impl Recent {
                     recent.receiving = Some(bytes);
                 }
                 EventKind::DiskRecovered => recent.disk_recovered_ms = Some(event.unix_ms),
+                EventKind::DiskFull => recent.is_disk_full = age(event) < FULL_SILENCE_MAX,
                 _ => {}
             }
         }

@@ -16,7 +16,7 @@ use usertext::escape::{shell_path, shell_word};
 use vfs::{Disk, RealDisk};
 
 use super::{
-    restart::{NextStart, of_missing},
+    restart::{NextStart, of_displaced},
     usage::PeerUsages,
 };
 use crate::membership::peer_port::Exposure;
@@ -68,7 +68,7 @@ impl Own {
         let mut found = Vec::new();
         let listed = members.iter().find(|member| member.id == summary.member_id.0);
 
-        found.extend(of_missing(&self.snap_dir.join("db")).or_else(|| of_missing(&self.wal_dir)));
+        found.extend(node::displaced_file(&self.snap_dir, &self.wal_dir).as_deref().map(of_displaced));
         if members.len() != 1 {
             let urls = listed.map_or(&self.advertised_peer_urls, |listed| &listed.peer_ur_ls);
             found.extend(self.usages.examine(urls, summary.leader().is_some()));
@@ -100,6 +100,20 @@ fn of_free_space(dir: &Path, needed: u64) -> Option<Finding> {
         next: advice!("free space on the disk of {}, or grow it; no restart is needed", shell_path(dir)),
         cure: vec![Step::of(Action::FixDisk)],
     })
+}
+
+pub(super) fn of_full_disk() -> Finding {
+    Finding {
+        kind: Kind::DiskFull,
+        weight: Weight::Fail,
+        what: "the disk is full, and writes are refused".into(),
+        at: Vec::new(),
+        why: "once its reserve is used up, the member stores nothing and does not count for the quorum"
+            .into(),
+        next: "free space on the disks of its data directory and its log, or grow them; no restart is needed"
+            .into(),
+        cure: vec![Step::of(Action::FixDisk)],
+    }
 }
 
 fn of_outrun(member: MemberId, kept_bytes: u64) -> Finding {

@@ -1,8 +1,6 @@
 //! Finds what a running member does not notice, but would meet at its next start.
 
 use std::{
-    fs,
-    io::ErrorKind,
     path::Path,
     sync::{Arc, Mutex, OnceLock},
 };
@@ -94,31 +92,28 @@ impl NextStart {
 }
 
 /// The member goes on with its open files after they were deleted or moved.
-pub(super) fn of_missing(path: &Path) -> Option<Finding> {
-    fs::metadata(path).err().filter(|error| error.kind() == ErrorKind::NotFound)?;
-    Some(finding(
+pub(super) fn of_displaced(path: &Path) -> Finding {
+    finding(
         Weight::Fail,
-        format!("{} is gone", shell_path(path)),
+        format!("{} is gone, or was replaced by another file", shell_path(path)),
         "the member's copy of the data ends with its process",
         advice!(
-            "do not stop it yet. Move the directory back if you can. Otherwise run `{}` at once; then, if the others are a quorum, restart a voter with an empty directory and `--replace-lost-member`, or remove a learner and add it again",
+            "do not stop it yet. Move the files back if you can. Otherwise run `{}` at once; then, if the others are a quorum, restart a voter with an empty directory and `--replace-lost-member`, or remove a learner and add it again",
             mainstay!("backup now --to DIRECTORY")
         ),
-    ))
+    )
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
     fn the_next_start_reads_the_file_as_it_is_then() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("config.yaml");
-        assert!(
-            of_missing(&path).is_some_and(|finding| finding.blocks_restart())
-                && of_missing(dir.path()).is_none()
-        );
         fs::write(&path, "force-new-cluster: true").unwrap();
         let args = ["etcd".to_owned(), format!("--config-file={}", path.display())];
         let sources = config::Sources {

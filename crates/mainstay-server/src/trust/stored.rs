@@ -165,7 +165,7 @@ fn range_of(own: Own) -> pb::RangeRequest {
     }
 }
 
-async fn read(port: &Port, request: pb::RangeRequest) -> Result<pb::RangeResponse> {
+pub(crate) async fn read(port: &Port, request: pb::RangeRequest) -> Result<pb::RangeResponse> {
     let mut reply = port.range(Caller::internal(), request).await?;
     let mut encoded = Vec::new();
     while let Some(piece) = reply.next_piece(PIECE_BYTES).await? {

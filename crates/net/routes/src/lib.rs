@@ -99,7 +99,7 @@ pub struct Row {
     pub ports: &'static [Port],
     /// The method that it is meant for. The guard applies to all methods.
     pub method: &'static str,
-    /// A path that ends with `/` includes everything below it that has no row of its own.
+    /// A longer path than `/` that ends with `/` includes everything below it that has no row of its own.
     pub path: &'static str,
     /// Who may call it.
     pub access: Access,
@@ -112,8 +112,11 @@ impl Route {
     pub fn find(program: Program, port: Port, path: &str) -> Option<Route> {
         let fits = |route: &Route| {
             let row = route.row();
-            let has_path =
-                if row.path.ends_with('/') { path.starts_with(row.path) } else { path == row.path };
+            let has_path = if row.path.ends_with('/') && row.path != "/" {
+                path.starts_with(row.path)
+            } else {
+                path == row.path
+            };
             has_path && row.program == program && row.ports.contains(&port)
         };
         Route::ALL.iter().copied().filter(fits).max_by_key(|route| route.path().len())
@@ -219,9 +222,13 @@ mod tests {
         assert_eq!(find("/ui/app.js"), Some(Route::UiFiles));
         assert_eq!(find("/ui/data/backups"), Some(Route::UiBackups));
         assert_eq!(find("/mainstay/encryption/rotate"), Some(Route::Rotate));
-        for path in
-            ["/", "/mainstay/", "/mainstay/encryption/rotate/", "//mainstay/top", "/mainstay/repair/database"]
-        {
+        for path in [
+            "/other",
+            "/mainstay/",
+            "/mainstay/encryption/rotate/",
+            "//mainstay/top",
+            "/mainstay/repair/database",
+        ] {
             assert_eq!(find(path), None, "{path}");
         }
     }

@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated from crates/net/routes/src/table.rs by `UPDATE_DOCS=1 cargo test -p routes`. -->
 
-These are all HTTP routes of a member, of `grpc-proxy`, `fleet` and `ui`. Any other path returns 404. A path that ends with `/` includes the paths below it.
+These are all HTTP routes of a member, of `grpc-proxy`, `fleet` and `ui`. Any other path returns 404. A path that ends with `/` includes the paths below it, except `/` itself.
 The client ports also serve gRPC, where each call needs the permission in the column `auth_class` of [`contract/grpc.tsv`](../contract/grpc.tsv). The proxy passes on the token of its caller.
 
 A member also serves the routes below `/mainstay/`, and `/metrics`, `/readyz`, `/version` and `/debug/vars`, over gRPC at its client port, to the same callers:

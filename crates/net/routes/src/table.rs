@@ -92,6 +92,8 @@ table! {
         "the zones and leader priorities of the members, and their round trips to a quorum";
     HoldLeader: Member [Client] "POST" "/mainstay/placement/hold" => Root,
         "keeps the leader from handing over to a better member, for `?seconds=N`";
+    UiRoot: Member [Client] "GET" "/" => Anyone,
+        "with `--ui`: redirects to `/ui/`";
     UiRedirect: Member [Client] "GET" "/ui" => Anyone,
         "with `--ui`: redirects to `/ui/`";
     UiFiles: Member [Client] "GET" "/ui/" => Anyone,
@@ -154,6 +156,8 @@ table! {
         "whether the proxy answers";
     ProxyProfiles: Proxy [Client] "GET" "/debug/pprof/" => Anyone,
         "with `--enable-pprof`: threads, memory and command line of the proxy";
+    LocalRoot: Ui [Client] "GET" "/" => Anyone,
+        "redirects to `/ui/`";
     LocalFiles: Ui [Client] "GET" "/ui/" => Anyone,
         "the files of the web page";
     LocalCalls: Ui [Client] "POST" "/ui/api/" => TokenHolder,

@@ -59,15 +59,19 @@ struct Service {
 }
 
 impl Page {
-    /// Whether this page answers `path`. A page whose path ends in `/` answers everything below that path.
+    /// Whether this page answers `path`. A page whose path ends in `/` answers everything below that path, except the root.
     fn fits(&self, traffic: Traffic, path: &str) -> bool {
-        let fits = if self.path.ends_with('/') { path.starts_with(&self.path) } else { path == self.path };
+        let fits = if self.path.ends_with('/') && self.path != "/" {
+            path.starts_with(&self.path)
+        } else {
+            path == self.path
+        };
         fits && self.listeners.contains(&traffic)
     }
 }
 
 impl Routes {
-    /// Answers HTTP requests for `path` on the given kinds of listeners. A path that ends in `/` includes
+    /// Answers HTTP requests for `path` on the given kinds of listeners. A longer path than `/` that ends in `/` includes
     /// everything below it. If several pages match, the one with the longest path answers.
     #[must_use]
     pub fn page<F>(

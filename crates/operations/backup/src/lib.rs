@@ -53,6 +53,7 @@ mod source;
 mod spill;
 mod task;
 pub mod undo;
+mod writers;
 
 pub use age::{Identity, Recipient};
 pub use archive::{Archive, Found};
@@ -81,3 +82,4 @@ pub use restore::{Amendment, Restore, Restored, Until, restore};
 pub use run::{Event, MemberDatabase, Report, Settings, locations, now, run};
 pub use source::now as clock;
 pub use spill::{Spill, Spilled};
+pub use writers::Writers;

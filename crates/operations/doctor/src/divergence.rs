@@ -18,12 +18,11 @@ fn keep() -> Advice {
 fn replace(suspects: &[u64], seen: &[Seen]) -> (Advice, Vec<Step>) {
     const CAUTION: &str =
         "If two members were made anew, the majority may be the wrong side: compare the keys first";
+    let flags = crate::members::replacement(suspects, seen);
     let suspects: Vec<&Seen> = seen.iter().filter(|one| suspects.contains(&one.id)).collect();
     if suspects.iter().all(|one| one.runs_mainstay()) {
         let step = |one: &&Seen| Step::at(Action::Replace, one.label()).with("--replace-lost-member");
-        let next = advice!(
-            "stop it, move its data directory away, and start it with `--replace-lost-member`. {CAUTION}"
-        );
+        let next = advice!("stop it, move its data directory away, and start it with {flags}. {CAUTION}");
         return (next, suspects.iter().map(step).collect());
     }
     let name = match suspects[..] {

@@ -25,6 +25,34 @@ impl Weight {
     }
 }
 
+/// The colour of a cluster, which every command and page shows. The worst is the last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Health {
+    /// No finding alerts.
+    Green,
+    /// A warning alerts.
+    Amber,
+    /// A failure alerts.
+    Red,
+}
+
+impl Health {
+    /// That of a cluster with these findings.
+    pub fn of<'a>(found: impl IntoIterator<Item = &'a Finding>) -> Health {
+        match found.into_iter().filter(|finding| finding.alerts()).map(|finding| finding.weight).max() {
+            None => Health::Green,
+            Some(Weight::Fail) => Health::Red,
+            Some(_) => Health::Amber,
+        }
+    }
+
+    /// The name in lower case.
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
 /// A problem and its remedy. Members exchange it as JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Finding {
@@ -40,20 +68,29 @@ pub struct Finding {
     /// Its consequence.
     pub why: String,
     /// The remedy, for people.
-    #[serde(serialize_with = "encode", deserialize_with = "decode")]
+    #[serde(flatten, serialize_with = "encode", deserialize_with = "decode")]
     pub next: Advice,
-    /// The same for programs. Empty if a person has to decide, or if a member before 1.1 has made the finding.
+    /// The same for programs. Empty if a person has to decide.
     #[serde(default)]
     pub cure: Vec<Step>,
 }
 
-fn encode<S: Serializer>(advice: &Advice, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(&advice.encode())
+/// The remedy in JSON: as text, and in parts if it has commands.
+#[derive(Serialize, Deserialize)]
+struct Remedy {
+    #[serde(deserialize_with = "advice::printable")]
+    next: String,
+    #[serde(default, skip_serializing_if = "Advice::lacks_commands")]
+    parts: Advice,
 }
 
-/// The text comes from a server, and may contain control characters.
+fn encode<S: Serializer>(advice: &Advice, to: S) -> Result<S::Ok, S::Error> {
+    Remedy { next: advice.encode(), parts: advice.clone() }.serialize(to)
+}
+
 fn decode<'de, D: Deserializer<'de>>(from: D) -> Result<Advice, D::Error> {
-    Ok(Advice::decode(&usertext::escape::controls(String::deserialize(from)?.replace('\n', " "))))
+    let Remedy { next, parts } = Remedy::deserialize(from)?;
+    Ok(if parts.is_empty() { Advice::decode(&next) } else { parts })
 }
 
 impl Finding {
@@ -130,7 +167,9 @@ impl Finding {
     /// Whether a cluster with this finding must not be called healthy.
     pub fn alerts(&self) -> bool {
         match self.kind.urgency() {
-            Urgency::Alerts | Urgency::AlertsIfLasting => self.weight >= Weight::Warn,
+            Urgency::Alerts | Urgency::AlertsIfLasting | Urgency::AlertsInCommands => {
+                self.weight >= Weight::Warn
+            }
             Urgency::AlertsIfFailure => self.weight == Weight::Fail,
             Urgency::Advises | Urgency::FoundByCommands => false,
         }
@@ -164,4 +203,23 @@ pub fn document(found: Vec<Finding>) -> Value {
         object
     };
     ranked(found).iter().map(object).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use advice::{advice, mainstay};
+
+    use super::*;
+
+    #[test]
+    fn commands_from_members_reach_the_users_cluster() {
+        let next = advice!("`mainstay a`\x1b: {}; `{}`", mainstay!("top"), mainstay!("du"));
+        let mut sent = json!(Finding { next, ..Finding::unchecked(String::new(), String::new(), "") });
+        let shown = |sent: &Value| {
+            Finding::deserialize(sent).unwrap().next.render(&Cluster::default().with_flag("context", "s"))
+        };
+        assert_eq!(shown(&sent), r"`mainstay a`\x1b: mainstay --context=s top; `mainstay --context=s du`");
+        sent.as_object_mut().unwrap().remove("parts");
+        assert!(shown(&sent).ends_with("`mainstay --context=s du`"), "as release 1.2 sends it");
+    }
 }

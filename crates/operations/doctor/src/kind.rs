@@ -16,6 +16,8 @@ pub enum Urgency {
     Advises,
     /// Members cannot see it, or must not publish it.
     FoundByCommands,
+    /// Only commands see it, and they do not call the cluster healthy.
+    AlertsInCommands,
 }
 
 macro_rules! table {
@@ -72,9 +74,11 @@ table! {
     DiskFilling "disk-filling" Alerts "a disk has less free space than the database's size and 128 MiB";
     DiskStalled "disk-stalled" AlertsIfLasting "a write of the log takes longer than an election timeout";
     DiskSlow "disk-slow" AlertsIfFailure "the p99 of log syncs is above 10 ms (failure: 25), or that of commits above 25 ms (250)";
+    DiskFull "disk-full" Alerts "a member refuses writes, because its disk is full";
     Descriptors "descriptors" Alerts "80 % of the file descriptors are in use";
     Clock "clock" AlertsIfLasting "a member's clock is more than 30 seconds from those of all its peers";
     Backup "backup" Alerts "the backup cannot be restored up to now";
+    BackupStopped "backup-stopped" AlertsIfLasting "the cluster had a continuous backup, and [nothing writes it any more](backup.md#end-a-backup)";
     BackupPlaintext "backup-plaintext" Alerts "the store is encrypted, but its backup is not";
     MemberPlaintext "member-plaintext" Alerts "some members are encrypted, and others are not";
     EncryptionKey "encryption-key" Alerts "the source of a member's key fails, has another key, or a rotation has failed";
@@ -93,7 +97,7 @@ table! {
     SettingIgnored "setting-ignored" Alerts "a setting for encryption, TLS, backups or the emulated version is misspelled, or has no effect";
     SettingsDiffer "settings-differ" Alerts "members have different request limits, quotas, or settings for the backup";
     CertificateUsage "certificate-usage" Alerts "a member's peer certificate lacks a usage, an address or an authority that its peers need";
-    RestartUnsafe "restart-unsafe" Alerts "a member's data directory is gone, its settings would no longer pass `--check-config`, unknown ones aside, or it still has `--force-new-cluster`";
+    RestartUnsafe "restart-unsafe" Alerts "a member's database or log was deleted or replaced, its settings would no longer pass `--check-config`, unknown ones aside, or it still has `--force-new-cluster`";
     LogStalled "log-stalled" Alerts "an output of a member's log accepts no more lines";
     PeerPortOpen "peer-port-open" Alerts "authentication is enabled, but users can pose as members";
     LeaderFar "leader-far" AlertsIfLasting "the leader is more than 10 ms from its quorum";
@@ -109,11 +113,11 @@ table! {
     OldRevisions "old-revisions" Advises "more than a million revisions are not compacted, or 10,000 in a cluster that was never compacted";
     FreeSpace "free-space" Advises "more than half of a large database file is free";
     SpaceHolders "space-holders" FoundByCommands "the prefixes that fill a database";
-    SeparateClusters "separate-clusters" FoundByCommands "the endpoints belong to different clusters";
+    SeparateClusters "separate-clusters" AlertsInCommands "the endpoints belong to different clusters";
     LocalAddress "local-address" FoundByCommands "a member advertises an address that only its own machine reaches";
     OpenAccess "open-access" FoundByCommands "clients are served without TLS, or without a login";
-    UnsafeRelease "unsafe-release" FoundByCommands "a member runs a release of etcd that can corrupt data";
-    Unchecked "unchecked" FoundByCommands "something could not be checked";
+    UnsafeRelease "unsafe-release" AlertsInCommands "a member runs a release of etcd that can corrupt data";
+    Unchecked "unchecked" AlertsInCommands "something could not be checked";
 }
 
 impl Kind {
@@ -123,6 +127,7 @@ impl Kind {
             || matches!(
                 (self, other),
                 (Kind::DatabaseFull, Kind::DatabaseFilling)
+                    | (Kind::DiskFull, Kind::DiskFilling)
                     | (Kind::NoQuorum, Kind::MemberDown | Kind::NoLeader)
             )
     }
@@ -146,6 +151,7 @@ mod tests {
                 Urgency::AlertsIfFailure => "as a failure",
                 Urgency::Advises => "no",
                 Urgency::FoundByCommands => "no: only commands find it",
+                Urgency::AlertsInCommands => "yes, but only commands find it",
             };
             table += &format!("| `{}` | {about} | {alerts} |\n", kind.id());
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use advice::{Advice, advice, mainstay};
+use usertext::escape::shell_word;
 
 use crate::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
 
@@ -145,9 +146,9 @@ fn of_absence(one: &Seen, all: &[Seen], quorum: Quorum) -> Option<Finding> {
                 Advice::from("check its machine and its network, read its log, and start it again");
             if !quorum.is_lost() {
                 next.push(if states(all).any(|(one, _)| !one.runs_mainstay()) {
-                    ". If its data directory is lost, treat its machine as lost"
+                    ". If its data directory is lost, treat its machine as lost".to_owned()
                 } else {
-                    ". If its data directory is lost, start it with `--replace-lost-member`"
+                    format!(". If its data directory is lost, start it with {}", replacement(&[one.id], all))
                 });
                 next.push(advice!(
                     ". If its machine is lost, run `{}` and join a new member",
@@ -157,6 +158,18 @@ fn of_absence(one: &Seen, all: &[Seen], quorum: Quorum) -> Option<Finding> {
             down(format!("does not answer: {absence}"), why, next, restart)
         }
     })
+}
+
+/// The flags with which these members replace themselves. Their own flags may name no other member, as on kubeadm's first node.
+pub(crate) fn replacement(lost: &[u64], all: &[Seen]) -> String {
+    let others = states(all).filter(|(one, _)| !lost.contains(&one.id) && !one.learner);
+    let addresses: Vec<&str> =
+        others.map(|(one, _)| one.endpoint.as_str()).filter(|url| !url.is_empty()).collect();
+    let addresses = if addresses.is_empty() { "ADDRESS".to_owned() } else { addresses.join(",") };
+    format!(
+        "`--replace-lost-member`, and with `--join {}` unless its `--initial-cluster` names a running member",
+        shell_word(&addresses)
+    )
 }
 
 fn of_stall(one: &Seen) -> Option<Finding> {

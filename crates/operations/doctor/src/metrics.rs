@@ -1,5 +1,7 @@
 //! Parses a page of metrics in the text format of Prometheus.
 
+use std::collections::BTreeMap;
+
 /// The samples of a page.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -49,14 +51,17 @@ impl Metrics {
         (buckets, all)
     }
 
-    /// The sum of the series that have this label, among others.
-    pub fn sum(&self, name: &str, label: &str, value: &str) -> f64 {
-        let wanted = format!("{label}=\"{value}\"");
-        let series = self
-            .samples
-            .iter()
-            .filter(|sample| sample.0 == name && sample.1.split(',').any(|one| one == wanted));
-        series.map(|sample| sample.2).sum()
+    /// The sums of a metric's series, by their values of this label.
+    pub fn sums(&self, name: &str, label: &str) -> BTreeMap<String, f64> {
+        let start = format!("{label}=\"");
+        let mut sums = BTreeMap::new();
+        for (_, labels, number) in self.samples.iter().filter(|(other, ..)| other == name) {
+            if let Some(value) = labels.split(',').find_map(|one| one.strip_prefix(&start)?.strip_suffix('"'))
+            {
+                *sums.entry(value.to_owned()).or_default() += number;
+            }
+        }
+        sums
     }
 }
 

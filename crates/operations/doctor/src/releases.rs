@@ -6,12 +6,8 @@ use advice::{advice, mainstay};
 
 use crate::{Finding, Kind, Metrics, Weight};
 
-/// The name of all builds before 1.0. They do not report a release.
-pub const FIRST_RELEASE: &str = "0.1";
 /// In place of a release, for a member that runs etcd.
 pub const ETCD: &str = "etcd";
-/// Mainstay's value of this label has always ended in these words.
-const NOT_GO: &str = "built with Rust";
 /// An upgrade may take this long.
 const MIXED_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -23,7 +19,12 @@ pub fn release_of(page: &Metrics, id: u64) -> Option<&str> {
         return Some(release);
     }
     let compiler = page.label("etcd_server_go_version", "server_go_version")?;
-    Some(if compiler.ends_with(NOT_GO) { FIRST_RELEASE } else { ETCD })
+    compiler.starts_with("go").then_some(ETCD)
+}
+
+/// Whether commands no longer understand all that a member of this release reports.
+pub fn is_outdated(release: &str) -> bool {
+    ["1.0.", "1.1."].iter().any(|series| release.starts_with(series))
 }
 
 /// A member that runs Mainstay.
@@ -74,7 +75,7 @@ mod tests {
         let own = "mainstay_build_info{release=\"1.2.3\"} 1\n";
         let release = |lines: &[&str], id| release_of(&Metrics::read(&lines.concat()), id).map(str::to_owned);
         assert_eq!(release(&[id, first, own], 0xab).as_deref(), Some("1.2.3"));
-        assert_eq!(release(&[id, first], 0xab).as_deref(), Some("0.1"));
+        assert_eq!(release(&[id, first], 0xab), None);
         assert_eq!(release(&[id, etcd], 0xab).as_deref(), Some("etcd"));
         assert_eq!(release(&[id, first, own], 0xac), None);
         assert_eq!(release(&[id], 0xab), None);

@@ -39,7 +39,7 @@ pub enum Depth {
     Presence,
     /// What etcd's `Status` has.
     Status,
-    /// Also what its metrics and other pages have.
+    /// Also what the metrics of etcd have.
     Pages,
     /// Its own report.
     #[default]
@@ -52,7 +52,7 @@ pub enum Depth {
 pub struct Report {
     /// The member that reports. A proxy may pass a request to any.
     pub id: Id,
-    /// Its cluster; missing before 1.1.
+    /// Its cluster.
     pub cluster: Id,
     /// Which of the fields are known.
     #[serde(skip)]
@@ -61,7 +61,7 @@ pub struct Report {
     pub version: String,
     /// The version of its files.
     pub storage_version: String,
-    /// The release of Mainstay that it runs, or `etcd`. Release 0.1 sends none.
+    /// The release of Mainstay that it runs, or `etcd`.
     pub release: String,
     /// The leader that it knows.
     pub leader: Id,
@@ -92,7 +92,7 @@ pub struct Report {
     pub disk_stalled: bool,
     /// Seconds since it started.
     pub up_seconds: u64,
-    /// Whether it enforces the limits of prefixes and users. Earlier releases do not.
+    /// Whether it enforces the limits of prefixes and users.
     pub enforces_quotas: bool,
     /// The active alarms of the cluster.
     pub alarms: Vec<Alarm>,
@@ -103,10 +103,10 @@ pub struct Report {
     pub events: Vec<Event>,
     /// The new leaders that it has seen in the last [`ELECTION_PERIOD`](crate::ELECTION_PERIOD), also before a restart.
     pub elections: Vec<Election>,
-    /// Its report on encryption at rest; `None` if it runs an earlier release.
+    /// Its report on encryption at rest; `None` if it runs etcd.
     #[serde(deserialize_with = "if_understood")]
     pub encryption: Option<keysource::Report>,
-    /// Its report on zones and round trips; `None` if it runs an earlier release.
+    /// Its report on zones and round trips; `None` if it runs etcd.
     pub placement: Option<PlacementReport>,
     /// The findings that only this member can make, such as those about its certificates.
     pub findings: Vec<Finding>,

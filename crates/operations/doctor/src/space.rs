@@ -73,7 +73,7 @@ pub(crate) fn of_space(seen: &[Seen]) -> Vec<Finding> {
     found.extend(full.iter().map(|alarm| Finding {
         kind: Kind::DatabaseFull,
         weight: Weight::Fail,
-        what: "alarm NOSPACE".into(),
+        what: "the database is full: alarm NOSPACE".into(),
         at: vec![label_of(alarm.member.0, seen)],
         why: "the database has reached its quota; writes are refused while the alarm lasts".into(),
         next: next.clone(),

@@ -81,6 +81,8 @@ pub enum EventKind {
     Starting,
     /// It has stopped in good order. The event lasts until its next start.
     Stopped,
+    /// It has stopped in good order, and another program, such as etcd, has used its directory before its next start.
+    Unrecorded,
     /// It has started, and its previous run had not stopped in good order.
     Crashed {
         /// How long before this start that run is known to have been alive.
@@ -95,6 +97,8 @@ pub enum EventKind {
     },
     /// The alarm `NOSPACE` is active.
     Full,
+    /// Its disk is so full that it refuses writes.
+    DiskFull,
     /// It has failed calls of clients, or answered them late.
     Calls {
         /// Whether they were writes.
@@ -102,7 +106,7 @@ pub enum EventKind {
         /// What happened to them.
         failure: Failure,
     },
-    /// As the leader, it has found leases expired.
+    /// As the leader, it has found leases expired that had keys of clients.
     Expired {
         /// The id of the first.
         lease: i64,

@@ -8,6 +8,8 @@ use crate::event::{Event, EventKind};
 const EACH_KIND_MAX: usize = 100;
 /// A sequence of counts is cut after this time, so that each part can be assigned to its incident.
 const COUNTED_MS_MAX: u64 = 60_000;
+/// The same for leases, which also expire in everyday life.
+const EXPIRED_MS_MAX: u64 = 2500;
 /// Of leases that expire together, this many are kept with their ids.
 const LEASES_NAMED: usize = 8;
 
@@ -68,7 +70,7 @@ impl Log {
     fn continued(&self, event: &Event) -> Option<usize> {
         let gap_ms = match event.kind {
             EventKind::DiskWait { .. } | EventKind::Unheard { .. } | EventKind::Paused => 500,
-            EventKind::Receives { .. } | EventKind::Full => 5000,
+            EventKind::Receives { .. } | EventKind::Full | EventKind::DiskFull => 5000,
             EventKind::Calls { .. } | EventKind::Expired { .. } => 2500,
             _ => return None,
         };
@@ -80,12 +82,14 @@ impl Log {
             known.unix_ms <= event.end_ms() && event.unix_ms <= known.end_ms().saturating_add(gap_ms)
         };
         let (at, last) = earlier.next().filter(|(_, last)| is_near(last))?;
-        let is_short = event.end_ms().saturating_sub(last.unix_ms) <= COUNTED_MS_MAX;
+        let millis = event.end_ms().saturating_sub(last.unix_ms);
         let continues = match event.kind {
-            EventKind::Calls { .. } => is_short,
+            EventKind::Calls { .. } => millis <= COUNTED_MS_MAX,
             EventKind::Expired { .. } => {
-                let is_burst = earlier.nth(LEASES_NAMED - 2).is_some_and(|(_, first)| is_near(first));
-                is_short && (is_burst || last.count > 1)
+                let before =
+                    earlier.map(|(_, known)| known).take(LEASES_NAMED - 1).take_while(|known| is_near(known));
+                let count = before.fold(0, |count: u64, known| count.saturating_add(known.count));
+                millis <= EXPIRED_MS_MAX && (count >= LEASES_NAMED as u64 - 1 || last.count > 1)
             }
             _ => true,
         };
@@ -158,7 +162,15 @@ mod tests {
         let events = log((0..1000).map(|n| (n * 10, 0, expired(n))).chain([(60_000, 0, expired(7777))]));
         let kept: Vec<_> = events.iter().map(|event| (event.kind, event.count)).collect();
         let named = (0..7).map(|n| (expired(n), 1));
-        assert_eq!(kept, named.chain([(expired(7), 993), (expired(7777), 1)]).collect::<Vec<_>>());
+        assert_eq!(
+            kept,
+            named
+                .chain(
+                    [(7, 251), (258, 251), (509, 251), (760, 240), (7777, 1)]
+                        .map(|(first, count)| (expired(first), count))
+                )
+                .collect::<Vec<_>>()
+        );
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! All that a member remembers, as its file and its page hold it (`docs/format/events.md`).
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize};
 use types::MemberId;
@@ -14,6 +14,8 @@ pub const FILE_NAME: &str = "events.rows";
 pub const RECORD_BYTES_MAX: usize = 2 << 20;
 /// The period of a [`Sample`].
 pub const SAMPLE_STEP: Duration = Duration::from_mins(10);
+/// A member that stops writes its database at most this long after its record.
+const LAST_WRITE_MS: u64 = 2000;
 /// Eight days.
 const SAMPLES_MAX: usize = 8 * 24 * 6;
 
@@ -33,6 +35,9 @@ pub struct Record {
     /// See [`Log`](crate::Log).
     #[serde(deserialize_with = "known_events")]
     pub events: Vec<Event>,
+    /// The names of removed members by their ids. The member list no longer has them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, String>,
     /// The oldest first.
     pub history: Vec<Sample>,
 }
@@ -49,11 +54,17 @@ impl Record {
         (bytes.len() <= RECORD_BYTES_MAX).then(|| serde_json::from_slice(bytes).ok())?
     }
 
-    /// Notes that the member, whose previous run has left this record, has started again.
-    pub fn resume(&mut self, now_ms: u64) {
+    /// Notes that the member, whose previous run has left this record, has started again. `written_ms` is when its database
+    /// was last written before that.
+    pub fn resume(&mut self, now_ms: u64, written_ms: u64) {
         // Only the record that a stop has written ends with that event, without a duration.
         match self.events.iter_mut().rfind(|event| event.kind == EventKind::Stopped && event.millis == 0) {
-            Some(stop) => stop.millis = now_ms.saturating_sub(stop.unix_ms).max(1),
+            Some(stop) => {
+                stop.millis = now_ms.saturating_sub(stop.unix_ms).max(1);
+                if written_ms > self.unix_ms.saturating_add(LAST_WRITE_MS) {
+                    stop.kind = EventKind::Unrecorded;
+                }
+            }
             None => {
                 let kind = EventKind::Crashed { alive_ms_ago: now_ms.saturating_sub(self.unix_ms) };
                 self.events.push(Event::until(now_ms, 0, self.member, kind));
@@ -89,10 +100,13 @@ mod tests {
     fn only_a_start_without_a_stop_is_a_crash() {
         let mut record = Record::parse(FILE.as_bytes()).unwrap();
         record.events = vec![Event::until(5000, 0, record.member, EventKind::Stopped)];
-        record.resume(8000);
+        record.resume(8000, 5000);
         assert_eq!(record.events, [Event::until(8000, 3000, record.member, EventKind::Stopped)]);
-        record.resume(9000);
+        record.resume(9000, 8500);
         assert_eq!(record.events[1].kind, EventKind::Crashed { alive_ms_ago: 4000 });
+        record.events = vec![Event::until(5000, 0, record.member, EventKind::Stopped)];
+        record.resume(60_000, 59_000);
+        assert_eq!(record.events, [Event::until(60_000, 55_000, record.member, EventKind::Unrecorded)]);
     }
 
     #[test]

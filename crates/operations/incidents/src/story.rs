@@ -8,6 +8,8 @@ mod effects;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use types::MemberId;
 
@@ -17,7 +19,7 @@ use crate::{
     record::Record,
 };
 
-/// Troubles that are at most this far apart are one incident. Calls time out, and leases expire, some seconds after the cause.
+/// Related troubles that are at most this far apart are one incident. Calls time out, and leases expire, some seconds after the cause.
 const JOIN_MS: u64 = 10_000;
 /// Shorter waits are part of everyday life.
 const NOTICED_MS: u64 = 750;
@@ -29,7 +31,7 @@ const SKEW_MS_MIN: i64 = 500;
 const ONGOING_MS: u64 = 2000;
 
 /// Why a member that answers has no record.
-pub const NO_RECORD: &str = "it runs etcd or an earlier release, which keeps no events";
+pub const NO_RECORD: &str = "it runs etcd, which keeps no events";
 
 /// What one member has answered.
 #[derive(Clone, Debug)]
@@ -54,7 +56,7 @@ impl Asked {
     }
 }
 
-/// The incidents of a period. All texts name members by their ids.
+/// The incidents of a period. Texts name the present members by their ids.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Story {
     /// The oldest first.
@@ -83,6 +85,8 @@ pub struct Incident {
     pub ongoing: bool,
     /// The earliest first; empty if none is known.
     pub causes: Vec<Reason>,
+    /// The longest time for which the cluster is known to have had no quorum; 0 if none.
+    pub no_quorum_millis: u64,
     /// The members that became the leader, by term.
     pub leaders: Vec<String>,
     /// Writes that members have failed or refused, or that their clients gave up.
@@ -91,7 +95,7 @@ pub struct Incident {
     pub failed_reads: u64,
     /// Writes that took more than a second.
     pub slow_writes: u64,
-    /// Leases that have expired, without those that were never renewed.
+    /// Leases with keys of clients that have expired, and were last renewed before its end.
     pub expired_leases: u64,
     /// All of this in words.
     pub text: String,
@@ -128,7 +132,22 @@ pub fn tell(mut asked: Vec<Asked>, since_ms: u64) -> Story {
     let evidence = Evidence { asked: &asked };
     let incidents = groups(&all).into_iter().map(|group| incident(&group, evidence, now_ms));
     let is_recent = |incident: &Incident| incident.unix_ms.saturating_add(incident.millis) >= since_ms;
-    Story { incidents: incidents.filter(is_recent).collect(), gaps: gaps(&asked, since_ms) }
+    let names: BTreeMap<_, _> = records().flat_map(|record| &record.names).collect();
+    let named = |mut incident: Incident| {
+        for text in incident.causes.iter_mut().map(|reason| &mut reason.text).chain([&mut incident.text]) {
+            *text = text.split_inclusive([' ', ',', ';']).map(|piece| with_name(piece, &names)).collect();
+        }
+        incident
+    };
+    Story { incidents: incidents.filter(is_recent).map(named).collect(), gaps: gaps(&asked, since_ms) }
+}
+
+/// A removed member's name may be in use again, so its id stays.
+fn with_name(piece: &str, names: &BTreeMap<&String, &String>) -> String {
+    let id = piece.trim_end_matches([' ', ',', ';']);
+    names
+        .get(&id.to_owned())
+        .map_or_else(|| piece.to_owned(), |name| format!("{name} ({id}){}", &piece[id.len()..]))
 }
 
 /// Moves all times to the clock of the median member.
@@ -161,9 +180,9 @@ fn trouble_ends(event: &Event) -> Option<u64> {
         | EventKind::Down(_)
         | EventKind::Removed
         | EventKind::Full
+        | EventKind::DiskFull
         | EventKind::CannotServe(_)
-        | EventKind::Calls { failure: Failure::Unavailable | Failure::Slow, .. }
-        | EventKind::Expired { renewed_ms_ago: Some(_), .. } => event.millis,
+        | EventKind::Calls { failure: Failure::Unavailable | Failure::Slow, .. } => event.millis,
         _ => return None,
     };
     Some(event.unix_ms.saturating_add(millis))
@@ -181,12 +200,28 @@ fn is_detail(event: &Event) -> bool {
     )
 }
 
+/// Whether a trouble continues one that has just ended: it is an effect, or the same member's trouble. A full database is no
+/// trouble of one member.
+fn is_related(earlier: &Event, later: &Event) -> bool {
+    match (earlier.kind, later.kind) {
+        (_, EventKind::Calls { .. } | EventKind::CannotServe(_)) => true,
+        (EventKind::Full, _) | (_, EventKind::Full) => earlier.kind == later.kind,
+        (EventKind::Calls { .. }, _) => false,
+        _ => earlier.member == later.member,
+    }
+}
+
 /// The events of each incident, its troubles first. `all` is in the order of time.
 fn groups(all: &[Seen]) -> Vec<Vec<Seen>> {
     let mut groups: Vec<(u64, Vec<Seen>)> = Vec::new();
     for (seen, ends) in all.iter().filter_map(|seen| Some((*seen, trouble_ends(&seen.event)?))) {
         let joins_until = ends.saturating_add(JOIN_MS);
-        match groups.last_mut().filter(|(until, _)| seen.event.unix_ms <= *until) {
+        let joins = |(until, group): &&mut (u64, Vec<Seen>)| {
+            seen.event.unix_ms.saturating_add(JOIN_MS - ONGOING_MS) <= *until
+                || seen.event.unix_ms <= *until
+                    && group.iter().rev().any(|earlier| is_related(&earlier.event, &seen.event))
+        };
+        match groups.last_mut().filter(joins) {
             Some((until, group)) => {
                 *until = joins_until.max(*until);
                 group.push(seen);
@@ -195,10 +230,20 @@ fn groups(all: &[Seen]) -> Vec<Vec<Seen>> {
         }
     }
     for seen in all.iter().filter(|seen| trouble_ends(&seen.event).is_none() && is_detail(&seen.event)) {
-        let at = groups.partition_point(|(until, _)| *until < seen.event.unix_ms);
+        let event = &seen.event;
         // A stopping leader hands over just before its own trouble begins.
-        let reaches = |first: &Seen| first.event.unix_ms <= seen.event.end_ms().saturating_add(ONGOING_MS);
-        if let Some((_, group)) = groups.get_mut(at).filter(|(_, group)| reaches(&group[0])) {
+        let early_ms = if matches!(event.kind, EventKind::Expired { .. }) { 0 } else { ONGOING_MS };
+        let begun = groups
+            .partition_point(|(_, group)| group[0].event.unix_ms <= event.end_ms().saturating_add(early_ms));
+        let Some((until, group)) = groups[..begun].last_mut() else { continue };
+        let is_effect = match event.kind {
+            // A lease that was renewed afterwards has outlived the incident.
+            EventKind::Expired { renewed_ms_ago: Some(ago), .. } => {
+                event.unix_ms.saturating_sub(ago) <= until.saturating_sub(JOIN_MS)
+            }
+            _ => true,
+        };
+        if is_effect && event.unix_ms <= *until {
             group.push(*seen);
         }
     }
@@ -207,43 +252,62 @@ fn groups(all: &[Seen]) -> Vec<Vec<Seen>> {
 
 fn incident(group: &[Seen], evidence: Evidence<'_>, now_ms: u64) -> Incident {
     let unix_ms = group[0].event.unix_ms;
-    // A lease expires long after the trouble that has kept its client away.
-    let lasting = group
-        .iter()
-        .map(|seen| &seen.event)
-        .filter(|event| trouble_ends(event).is_some() && !matches!(event.kind, EventKind::Expired { .. }));
+    let lasting = group.iter().map(|seen| &seen.event).filter(|event| trouble_ends(event).is_some());
     let end_ms = lasting.map(Event::end_ms).max().unwrap_or(unix_ms);
     let mut incident = Incident {
         unix_ms,
         millis: end_ms - unix_ms,
         ongoing: end_ms > unix_ms && now_ms.saturating_sub(end_ms) < ONGOING_MS,
         causes: evidence.causes(group),
+        no_quorum_millis: evidence.without_quorum(group),
         ..Incident::default()
     };
     let mut parts: Vec<String> = incident.causes.iter().map(|reason| reason.text.clone()).collect();
     if parts.is_empty() {
         parts.push("cause not known".to_owned());
-        parts.extend(causes::symptoms(group));
+        parts.extend(evidence.symptoms(group));
     }
-    let is_complete = evidence.asked.iter().all(|one| evidence.covers(one.member, unix_ms, end_ms).is_some());
+    if incident.no_quorum_millis > 0 {
+        parts.push(format!("there was no quorum for {}", duration(incident.no_quorum_millis)));
+    }
+    let hides_leases = |event: &Event| {
+        event.is_sum && matches!(event.kind, EventKind::Expired { .. }) && event.end_ms() >= unix_ms
+    };
+    let is_complete = evidence.asked.iter().all(|one| {
+        evidence
+            .covers(one.member, unix_ms, end_ms)
+            .is_some_and(|record| !record.events.iter().any(hides_leases))
+    });
     parts.extend(effects::describe(group, is_complete, &mut incident));
     Incident { text: parts.join("; "), ..incident }
 }
 
 fn gaps(asked: &[Asked], since_ms: u64) -> Vec<Gap> {
     let mut gaps = Vec::new();
-    let records = || asked.iter().flat_map(|one| &one.record);
-    let young = || records().filter(|record| record.since_ms > since_ms);
-    if let Some(unix_ms) = young().map(|record| record.since_ms).max() {
-        let members = young().map(|record| record.member.to_string()).collect::<Vec<_>>().join(", ");
-        gaps.push(Gap { unix_ms: Some(unix_ms), text: format!("the events of {members} begin only here") });
-    }
     for one in asked {
         match &one.record {
             Err(why) => {
                 gaps.push(Gap { unix_ms: None, text: format!("{} could not be asked: {why}", one.member) });
             }
             Ok(record) => {
+                let member = one.member;
+                if record.since_ms > since_ms {
+                    gaps.push(Gap {
+                        unix_ms: Some(record.since_ms),
+                        text: format!("the events of {member} begin only here"),
+                    });
+                }
+                for event in record
+                    .events
+                    .iter()
+                    .filter(|event| event.kind == EventKind::Unrecorded && event.end_ms() >= since_ms)
+                {
+                    let text = format!(
+                        "{member} has no record for {}: another program, such as etcd, used its directory",
+                        duration(event.millis)
+                    );
+                    gaps.push(Gap { unix_ms: Some(event.unix_ms), text });
+                }
                 let sums = || record.events.iter().filter(|event| event.is_sum && event.end_ms() >= since_ms);
                 let count = sums().fold(0, |count: u64, sum| count.saturating_add(sum.count));
                 gaps.extend(sums().map(Event::end_ms).max().map(|unix_ms| Gap {

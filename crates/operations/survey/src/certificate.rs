@@ -3,7 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use client::{Endpoint, Settings};
-use doctor::{Cause, ETCD, FIRST_RELEASE, Finding, Holder, Seen};
+use doctor::{Cause, ETCD, Finding, Holder, Seen};
 use rustls_pki_types::ServerName;
 use tls::{ClientTls, validity::Validity};
 use tokio::{net::TcpStream, task::JoinSet, time::timeout};
@@ -18,7 +18,7 @@ pub(crate) fn now() -> i64 {
 pub(crate) async fn look(seen: &[Seen], settings: &Settings) -> Vec<Finding> {
     const NEXT: &str = "renew the certificate in its `--cert-file`; the member reads it without a restart";
     let is_mute = |one: &&Seen| match &one.status {
-        Ok(report) => ["", ETCD, FIRST_RELEASE].contains(&report.release.as_str()),
+        Ok(report) => ["", ETCD].contains(&report.release.as_str()),
         Err(absence) => matches!(absence.cause, Cause::Rejecting | Cause::Denied),
     };
     let finding =

@@ -1,6 +1,7 @@
 //! One look at a cluster. `status`, `doctor`, `top` and `fleet` all show its result, and the check of a stop uses its parts.
 
 use advice::{Advice, advice, mainstay};
+use backup::Writers;
 use client::{Client, Settings};
 use doctor::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
 use proto::etcdserverpb as pb;
@@ -66,7 +67,7 @@ impl Survey {
         let settings = logged_in(&client);
         let mut found = report::complete_all(&mut seen, &settings, http_endpoints).await;
         let client = serving(client, &mut seen).await;
-        let mut held = Held::Nobody;
+        let (mut held, mut writers) = (Held::Nobody, None);
         if let Some(client) = &client {
             held = note_hold(client, &mut seen).await.unwrap_or_else(|failed| {
                 found.push(hold_unchecked(&failed));
@@ -74,11 +75,14 @@ impl Survey {
             });
             quotas::note_history(&settings, &mut seen).await;
             found.extend(quotas::look(client, &seen).await);
+            // For a user who may not read these keys, the members tell.
+            writers = client.range(Writers::request()).await.ok().map(|reply| Writers::of(&reply));
+            found.extend(writers.and_then(|writers| doctor::of_writers(writers, &seen)));
         } else if !Quorum::of(&seen).is_lost() {
             let next = "run the command with the endpoints of all members, and start those that are down";
             found.push(no_quorum("no member that can be asked confirms a quorum", next));
         }
-        let (separate, certificates, views) = tokio::join!(
+        let (separate, certificates, mut views) = tokio::join!(
             endpoints::look(&settings, &seen),
             certificate::look(&seen, &settings),
             views::ask(&settings, &seen)
@@ -91,6 +95,9 @@ impl Survey {
             && hashes::is_suspect(client, &seen, &found).await
         {
             hashes::compare(&settings, &seen, &mut found).await;
+        }
+        if writers.is_some() {
+            views.iter_mut().for_each(|list| list.retain(|finding| finding.kind != Kind::BackupStopped));
         }
         views::add(&mut found, views, &seen);
         fleeting.retain(|one| found.iter().all(|other| other.kind != one.kind));
@@ -113,11 +120,9 @@ impl Survey {
         Survey { seen, found, ..Survey::default() }
     }
 
-    /// The findings with which the cluster is not healthy: those that alert, and what could not be asked.
+    /// The findings with which the cluster is not healthy.
     pub fn problems(&self) -> impl Iterator<Item = &Finding> {
-        self.found.iter().filter(|one| {
-            one.alerts() || matches!(one.kind, Kind::SeparateClusters | Kind::UnsafeRelease) || one.is_doubt()
-        })
+        self.found.iter().filter(|one| one.alerts())
     }
 
     /// Whether there is a finding of this kind.

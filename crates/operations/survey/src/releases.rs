@@ -13,7 +13,7 @@ use crate::{
     roll,
 };
 
-/// The releases of members by their ids: `1.0.0`, `0.1` or `etcd`. Members whose metrics cannot be read are missing.
+/// The releases of members by their ids: such as `1.2.0` or `etcd`. Members whose metrics cannot be read are missing.
 #[derive(Clone, Debug, Default)]
 pub struct Releases(BTreeMap<u64, String>);
 

@@ -1,37 +1,20 @@
-//! Gets the report of a member. For etcd and for releases before 1.1, it is put together from their pages.
-
-mod metrics;
+//! Gets the report of a member. For etcd, it is put together from its status and its metrics.
 
 use std::time::Duration;
 
-use client::{Client, Error, Reason, Settings, get_page};
-use doctor::{Cause, Depth, ETCD, FIRST_RELEASE, Finding, Id, Kind, Metrics, Report, Seen, Vitals};
+use client::{Client, Error, Settings, get_page};
+use doctor::{Cause, Depth, ETCD, Finding, Id, Metrics, Report, Seen, Vitals};
 use routes::Route;
-use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use crate::{certificate::now, error::describe, http_ports, roll, views};
 
-/// The findings in the list of release 1.0 that the affected member has made itself.
-const OWN_KINDS: [Kind; 12] = [
-    Kind::WrongPeerUrl,
-    Kind::DiskFilling,
-    Kind::DiskSlow,
-    Kind::Descriptors,
-    Kind::Clock,
-    Kind::MemberCertificate,
-    Kind::AuthorityCertificate,
-    Kind::ClientCertificate,
-    Kind::TlsFiles,
-    Kind::SettingIgnored,
-    Kind::PeerPortOpen,
-    Kind::ChecksStalled,
-];
-
 /// Why only the status of a member is known.
 pub(crate) enum Gap {
-    /// It has no pages at that address, as with `--listen-client-http-urls` before release 1.1.
+    /// It has no pages at that address, as etcd with `--listen-client-http-urls`.
     NoPages,
+    /// It runs a release whose reports are no longer understood.
+    Outdated,
     /// A page is late, not valid, or another member's.
     Unreadable(String),
 }
@@ -49,6 +32,7 @@ impl Gap {
                 "it serves no pages at its client URL",
                 "give `--http-endpoints` the addresses in the members' `--listen-client-http-urls`",
             ),
+            Gap::Outdated => ("it runs Mainstay 1.1 or older", "upgrade it to release 1.2 first"),
             Gap::Unreadable(reason) => (reason.as_str(), "run the command again, with a longer `--timeout`"),
         };
         Finding::unchecked(
@@ -75,16 +59,28 @@ impl Source {
         let path = [Route::Report.path(), if self.is_fresh { "?fresh" } else { "" }].concat();
         match get_page(&one.endpoint, &self.settings, &path).await {
             Ok(page) => {
-                let own: Report = parsed(&page)?;
+                let own: Report = serde_json::from_str(&page)
+                    .map_err(|error| Gap::Unreadable(format!("its response is not valid: {error}")))?;
                 if own.id != Id(one.id) {
                     return Err(Gap::Unreadable(format!("another member answers at {}", one.endpoint)));
                 }
+                let is_outdated = doctor::is_outdated(&own.release);
                 one.status = Ok(with_figures(own, one.report()));
+                if is_outdated {
+                    return Err(Gap::Outdated);
+                }
             }
             Err(error) if error.is_timeout() => return Err(error.into()),
-            Err(_) => {
+            Err(error) => {
                 if let Ok(status) = &mut one.status {
                     self.adapt(&one.endpoint, status).await?;
+                    if status.release != ETCD {
+                        return Err(if doctor::is_outdated(&status.release) {
+                            Gap::Outdated
+                        } else {
+                            error.into()
+                        });
+                    }
                 }
             }
         }
@@ -93,59 +89,22 @@ impl Source {
 
     async fn adapt(&self, endpoint: &str, report: &mut Report) -> Result<(), Gap> {
         let mut addresses = [endpoint].into_iter().chain(self.http_address.as_deref());
-        let (address, metrics) = loop {
+        let metrics = loop {
             let address = addresses.next().ok_or(Gap::NoPages)?;
             let metrics = Metrics::read(
                 &get_page(address, &self.settings, Route::Metrics.path()).await.unwrap_or_default(),
             );
             if let Some(release) = doctor::release_of(&metrics, report.id.0) {
                 release.clone_into(&mut report.release);
-                break (address, metrics);
+                break metrics;
             }
         };
-        add_metrics(report, &metrics);
-        if report.release != ETCD {
-            self.add_pages(address, report).await?;
+        if report.release == ETCD {
+            add_metrics(report, &metrics);
+            report.depth = Depth::Pages;
         }
-        report.depth = Depth::Pages;
         Ok(())
     }
-
-    async fn add_pages(&self, address: &str, report: &mut Report) -> Result<(), Gap> {
-        let (placement, encryption, backup, findings) = tokio::try_join!(
-            self.page::<doctor::PlacementReport>(address, Route::Placement),
-            self.page(address, Route::Encryption),
-            self.page::<serde_json::Value>(address, Route::Backup),
-            self.page::<Vec<Finding>>(address, Route::Findings),
-        )?;
-        if findings.is_none() && report.release != FIRST_RELEASE {
-            return Err(Gap::NoPages);
-        }
-        report.start = placement.as_ref().map(|placement| placement.start.clone()).or(report.start.take());
-        report.placement = placement;
-        report.encryption = encryption;
-        report.backup =
-            backup.and_then(|answer| serde_json::from_value(answer).ok()).unwrap_or(report.backup.take());
-        let mut own = findings.unwrap_or_default();
-        own.retain(|finding| finding.at.contains(&report.id.to_string()));
-        report.disk_stalled = own.iter().any(|finding| finding.kind == Kind::DiskStalled);
-        own.retain(|finding| OWN_KINDS.contains(&finding.kind));
-        report.findings.retain(|finding| own.iter().all(|other| other.kind != finding.kind));
-        report.findings.extend(own);
-        Ok(())
-    }
-
-    /// `None` if the member's release does not have the page.
-    async fn page<T: DeserializeOwned>(&self, address: &str, route: Route) -> Result<Option<T>, Gap> {
-        match get_page(address, &self.settings, route.path()).await {
-            Err(error) if error.reason() == Some(Reason::PageNotFound) => Ok(None),
-            page => parsed(&page?).map(Some),
-        }
-    }
-}
-
-fn parsed<T: DeserializeOwned>(page: &str) -> Result<T, Gap> {
-    serde_json::from_str(page).map_err(|error| Gap::Unreadable(format!("its response is not valid: {error}")))
 }
 
 /// All members were asked for their status at one moment, so those figures are the ones to compare.
@@ -178,7 +137,6 @@ fn add_metrics(report: &mut Report, metrics: &Metrics) {
     report.history_bytes = (vitals.old_revisions == Some(0)).then_some(0);
     report.sync_seconds = vitals.syncs.p99();
     report.findings = vitals.findings();
-    report.backup = metrics::backup_of(metrics, backup::clock());
 }
 
 /// Completes all members at once. Returns what could not be checked, and what those that do not serve yet wait for.

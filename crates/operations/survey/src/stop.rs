@@ -80,7 +80,8 @@ impl Prober {
         }
         if seen.report().is_some_and(|report| report.depth == Depth::Pages) {
             obstacle = obstacle.or(self.forces_new_cluster(&seen).await.then(doctor::of_forced_start));
-            let what = "it runs etcd or an earlier release, so its data directory, variables and configuration file were not checked";
+            let what =
+                "it runs etcd, so its data directory, variables and configuration file were not checked";
             unchecked =
                 Some(Finding::unchecked(what.into(), seen.label(), "make sure that it can start with them"));
         }

@@ -74,6 +74,7 @@ fn describe(event: &incidents::Event, witness: MemberId) -> Option<Event> {
         EventKind::SlowDisk { longest_ms } => {
             ("slow-disk", format!("{member} has a slow disk: a write took {longest_ms} ms"))
         }
+        EventKind::DiskFull => ("disk-full", format!("the disk of {member} is full")),
         EventKind::DiskRecovered => ("disk-recovered", format!("the disk of {member} is fast again")),
         EventKind::Down(why) => {
             cause = Some(name(why));

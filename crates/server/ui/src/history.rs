@@ -51,7 +51,7 @@ impl History {
         memory: Arc<Memory>,
         sample: impl Fn() -> Vec<MethodTotals> + Send + 'static,
     ) -> io::Result<History> {
-        let ring = Arc::new(Mutex::new(Ring::after(totals(&[]))));
+        let ring = Arc::new(Mutex::new(Ring::after(Instant::now(), totals(&[]))));
         let over = Arc::new(AtomicBool::new(false));
         let own = Arc::clone(&ring);
         let ends = Arc::clone(&over);
@@ -68,7 +68,7 @@ impl History {
                     let (begun, before) = std::mem::replace(&mut coarse, (Instant::now(), now.clone()));
                     memory.add_sample((unix_ms(), now.since(&before, begun.elapsed())));
                 }
-                own.lock().ignore_poison().push(Some(now));
+                own.lock().ignore_poison().push(Instant::now(), Some(now));
             }
         };
         let thread = thread::Builder::new().name("history".into()).spawn(telemetry::scope::inherit(work))?;
@@ -77,7 +77,7 @@ impl History {
 
     /// All series, as JSON.
     pub(crate) fn series(&self) -> Value {
-        self.ring.lock().ignore_poison().series()
+        self.ring.lock().ignore_poison().series(Instant::now())
     }
 
     /// The 99th percentile of the duration of log syncs in the last step; 0 if there were none.

@@ -1,8 +1,11 @@
 //! What the member remembers beside its events: since when it does, and a coarse history of its figures.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard},
+};
 
-use incidents::{Record, Sample};
+use incidents::{EventKind, Record, Sample};
 use node::Summary;
 use os::IgnorePoison;
 use webpage::data::unix_ms;
@@ -27,7 +30,15 @@ impl Memory {
 
     pub(crate) fn record(&self) -> Record {
         let events = self.summary.events().with(|log| log.events().to_vec());
-        Record { unix_ms: unix_ms(), events, ..self.rest().clone() }
+        let mut record = Record { unix_ms: unix_ms(), events, ..self.rest().clone() };
+        let removals = record.events.iter().filter(|event| event.kind == EventKind::Removed);
+        let removed: Vec<String> = removals.map(|event| event.member.to_string()).collect();
+        record.names.retain(|id, _| removed.contains(id));
+        record
+    }
+
+    pub(crate) fn remember_names(&self, names: &BTreeMap<String, String>) {
+        self.rest().names.extend(names.clone());
     }
 
     pub(crate) fn version(&self) -> (u64, u64) {
@@ -36,10 +47,11 @@ impl Memory {
     }
 
     /// Continues the record of the previous run. That of another member, as in a copied directory, is dropped.
-    pub(crate) fn resume(&self, mut earlier: Record) {
+    pub(crate) fn resume(&self, mut earlier: Record, written_ms: u64) {
         let mut rest = self.rest();
         if earlier.member == rest.member {
-            earlier.resume(rest.since_ms);
+            earlier.resume(rest.since_ms, written_ms);
+            earlier.names.append(&mut rest.names);
             self.summary.events().with(|log| log.prepend(std::mem::take(&mut earlier.events)));
             *rest = earlier;
         }

@@ -1,6 +1,7 @@
 //! The pages that a member serves: `/ui/` for users, and its own figures for other members.
 
 use std::{
+    collections::BTreeMap,
     io,
     rc::Rc,
     sync::Arc,
@@ -9,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use doctor::{Event, Finding, Report, Seen, states};
-use http::{HeaderValue, Request, Response, StatusCode, header::LOCATION, request::Parts};
+use http::{Request, Response, StatusCode, request::Parts};
 use incidents::Record;
 use node::Summary;
 use routes::{Mount, Route};
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use serve::{Answer, Peer, RequestBody, Routes};
 use webpage::{
     Assets,
-    data::{checks, cluster, data, page},
+    data::{checks, cluster, data, page, redirect},
     guard::{Names, cluster_of, refuse_call, refuse_name, refuse_script, refuse_site},
     series::STEP,
 };
@@ -114,13 +115,9 @@ impl Site {
     /// Adds the page for users.
     #[must_use]
     pub fn mount(&self, routes: Routes) -> Routes {
-        let moved = |_: Rc<Peer>, _: Request<RequestBody>| async {
-            let mut response = Response::new(Bytes::new());
-            *response.status_mut() = StatusCode::PERMANENT_REDIRECT;
-            response.headers_mut().insert(LOCATION, HeaderValue::from_static(ROOT));
-            Answer::from(response)
-        };
-        PAGE.into_iter().fold(routes.mount(Route::UiRedirect, moved), |routes, route| {
+        let moved = |_: Rc<Peer>, _: Request<RequestBody>| async { Answer::from(redirect()) };
+        let routes = routes.mount(Route::UiRoot, moved).mount(Route::UiRedirect, moved);
+        PAGE.into_iter().fold(routes, |routes, route| {
             let site = Arc::clone(&self.0);
             routes.mount(route, move |peer, request| {
                 let site = Arc::clone(&site);
@@ -206,9 +203,14 @@ impl Site {
         self.0.memory.version()
     }
 
-    /// Continues the record that the previous run has left.
-    pub fn resume(&self, earlier: Record) {
-        self.0.memory.resume(earlier);
+    /// Continues the record that the previous run has left. See [`Record::resume`].
+    pub fn resume(&self, earlier: Record, written_ms: u64) {
+        self.0.memory.resume(earlier, written_ms);
+    }
+
+    /// Keeps the names of the members by their ids, for the time after their removal.
+    pub fn remember_names(&self, names: &BTreeMap<String, String>) {
+        self.0.memory.remember_names(names);
     }
 
     /// Counts a sampled client call.

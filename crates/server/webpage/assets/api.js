@@ -1,5 +1,7 @@
 // Calls of the member's API, with the permissions of the user who is logged in.
 
+import { fromTyped, toLink } from './bytes.js';
+
 /** The server refuses calls without the first header, which other sites cannot send. With the last, no call waits for a lost quorum. */
 const HEADERS = { 'x-mainstay-page': '1', 'content-type': 'application/json', 'grpc-metadata-hasleader': 'recent' };
 /** Status codes of gRPC. */
@@ -210,11 +212,14 @@ async function figures(path, signal) {
 }
 
 /**
- * Figures that this member records for the page. The backup figures require a login.
+ * Figures that this member records for the page. The backup figures require a login. The commands in them are for this user.
  * @param {string} name
  * @param {AbortSignal} [signal]
  */
-export const data = (name, signal) => figures(`data/${name}`, signal);
+export function data(name, signal) {
+  const user = isLocal() ? undefined : session()?.user;
+  return figures(`data/${name}${user === undefined ? '' : `?user=${toLink(fromTyped(user.replaceAll('\\', '\\\\')))}`}`, signal);
+}
 
 /** @typedef {{ per_second: number, writes_per_second: number }} Rate */
 /** @typedef {{ key: string, range_end: string, client: string, behind: number }} SlowWatcher */

@@ -4,7 +4,7 @@ import { accounts, isLocal, login, logout, session, takeToken } from './api.js';
 import { access } from './access.js';
 import { backups } from './backups.js';
 import { badge, checks, runChecks } from './checks.js';
-import { follow, forgetNames, news, view, whileQuorum } from './cluster.js';
+import { follow, lookAgain, news, view, whileQuorum } from './cluster.js';
 import { h, heading, part, repeat, show, trouble } from './dom.js';
 import { keys } from './keys.js';
 import { leases } from './leases.js';
@@ -88,7 +88,7 @@ async function open() {
     else if (/** @type {any} */ (error).needsLogin) {
       show(main, heading(title, 'Authentication is enabled. Log in to see this page.'), h('button', { type: 'button', class: 'main', click: askWho }, 'Log in'));
       askWho();
-    } else show(main, trouble(error, open));
+    } else show(main, heading(title), trouble(error, open));
   } finally {
     quorum.removeEventListener('abort', giveUp);
   }
@@ -141,6 +141,7 @@ function askWho() {
   },
   h('h2', { id: 'login-title' }, 'Log in'),
   h('p', { class: 'note' }, 'Use the name and password of a user of this cluster.', whileQuorum().aborted && ' A login needs a quorum, which this member does not have now.'),
+  h('p', { class: 'note' }, 'Logging out only makes this tab forget its token. The cluster accepts the token until it expires: by default, five minutes after its last use.'),
   h('label', {}, 'User', user), h('label', {}, 'Password', password), said,
   h('div', { class: 'row' }, button, h('button', { type: 'button', class: 'quiet', click: () => dialog.close() }, 'Cancel')));
   const dialog = h('dialog', { 'aria-labelledby': 'login-title', close: () => dialog.remove() }, form);
@@ -181,9 +182,11 @@ news.addEventListener('view', () => {
   checked = state;
 });
 repeat(BADGE_PERIOD, new AbortController().signal, runChecks);
-accounts.addEventListener('change', () => {
-  forgetNames();
+accounts.addEventListener('change', async () => {
   // Clears everything that the previous user was shown.
+  shown.abort();
+  show(find('page'), h('p', { class: 'empty' }, 'Loading'));
+  await lookAgain();
   reload();
 });
 find('skip').addEventListener('click', (event) => {
@@ -199,5 +202,4 @@ window.addEventListener('hashchange', () => {
 
 takeToken();
 // Commands to copy need to know their cluster.
-follow().then(() => { if (isLocal()) open(); });
-if (!isLocal()) open();
+follow().then(open);

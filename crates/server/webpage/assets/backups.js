@@ -25,16 +25,15 @@ import { counted, local, mainstay, number, plain, prose, sentence, size, ticked,
  * @property {string} keep
  * @property {boolean} writes whether this member writes the backups, rather than another one
  * @property {number} safe the backup contains every write up to this time; 0 if there is none
- * @property {Answer | null} answer what this member has found
  * @property {Stock} stock
  * @property {Trouble[]} troubles
  */
 
 const PERIOD = 5000;
 /** @type {Answer} */
-const UNREAD = { verdict: 'unknown', headline: 'the backup has not been read yet', details: [], next: '' };
+const UNREAD = { verdict: 'unknown', health: 'amber', headline: 'the backup has not been read yet', details: [], next: '' };
 /** @type {Answer} */
-const UNKNOWN = { verdict: 'unknown', headline: 'the state of the backup cannot be read from this member', details: [], next: `run ${ticked(local('backup show --from LOCATION'))}` };
+const UNKNOWN = { verdict: 'unknown', health: 'red', headline: 'the state of the backup cannot be read from this member', details: [], next: `run ${ticked(local('backup show --from LOCATION'))}` };
 /** Errors older than this many milliseconds are shown only until the backup has caught up. */
 const RECENT = 300_000;
 
@@ -52,7 +51,9 @@ export async function backups(main, _path, signal) {
     told = await data('backups', signal);
   } catch (error) {
     if (!/not found/i.test(String(error))) throw error;
-    show(main, heading('This member has no backup configured', prose('With `--backup-to`, members back up each change within seconds, and any point in time can be restored.')));
+    const now = view();
+    const stopped = now && 'findings' in now && now.findings.find(({ id }) => id === 'backup-stopped');
+    show(main, stopped ? heading(sentence(stopped.what), prose(`${sentence(stopped.next)}.`)) : heading('This member has no backup configured', prose('With `--backup-to`, members back up each change within seconds, and any point in time can be restored.')));
     return;
   }
   const drawHeadline = part(headline, drawState);
@@ -64,13 +65,13 @@ export async function backups(main, _path, signal) {
     const cluster = view();
     rest.hidden = failure !== '' || (cluster !== null && 'lost' in cluster);
     if (rest.hidden) {
-      drawHeadline({ answer: UNKNOWN, troubles: [], error: failure });
+      drawHeadline({ answer: UNKNOWN, troubles: [], error: failure, needsLogin: false });
       return;
     }
-    // The verdict of the member that writes the backups takes precedence, as on the other pages.
-    const { verdict, headline: title, details, next } = (cluster && 'backup' in cluster ? cluster.backup : null) ?? told.answer ?? UNREAD;
-    drawHeadline({ answer: { verdict, headline: title, details, next }, troubles: troubles.filter(({ last }) => now - last < RECENT || safe < last), error: stock.error ?? '' });
-    drawRest({ ...told, now: 0, safe: 0, answer: null });
+    const { verdict, health, headline: title, details, next } = (cluster && 'backup' in cluster ? cluster.backup : null) ?? UNREAD;
+    const needsLogin = verdict !== 'current' && cluster !== null && 'authEnabled' in cluster && cluster.authEnabled === true;
+    drawHeadline({ answer: { verdict, health, headline: title, details, next }, troubles: troubles.filter(({ last }) => now - last < RECENT || safe < last), error: stock.error ?? '', needsLogin });
+    drawRest({ target: told.target, schedule: told.schedule, keep: told.keep, writes: told.writes, stock });
   };
   draw();
   show(main, headline, rest);
@@ -95,36 +96,35 @@ export const answerLines = ({ details, next }) => [
   next !== '' && h('p', { class: 'next' }, h('strong', {}, 'What to do: '), prose(`${next}.`)),
 ];
 
-/** @param {{ answer: Answer, error: string, troubles: Trouble[] }} state */
-function drawState({ answer, error, troubles }) {
+/** @param {{ answer: Answer, error: string, troubles: Trouble[], needsLogin: boolean }} state */
+function drawState({ answer, error, troubles, needsLogin }) {
   const { tone, word, title } = backupState(answer);
   return [
     h('p', { class: `word ${tone}` }, word), h('h1', {}, plain(title)), ...answerLines(answer),
+    needsLogin && h('p', { class: 'note' }, prose('Authentication is enabled, so the members need a user for the backup: `--backup-login-file`, or a client certificate of root.')),
     error !== '' && h('p', { class: 'trouble' }, plain(error)),
     ...troubles.map((one) => h('p', { class: 'trouble' }, plain(one.what), h('span', { class: 'count' }, one.times > 1 && `${number(one.times)} times, `, 'last at ', when(one.last)))),
   ];
 }
 
-/** @param {Backups} told */
+/** @param {Omit<Backups, 'now' | 'safe' | 'troubles'>} told */
 function drawStock({ target, schedule, keep, writes, stock }) {
   const place = target.replace(/^file:\/\//, '');
   // A bucket target ends with " on ENDPOINT". That is stripped, because commands read the endpoint from the
   // environment.
   const location = shellWord(place.includes('://') ? place.replace(/ on \S+$/, '') : place);
-  const facts = h('dl', { class: 'facts' }, fact('Location', h('code', { class: 'key' }, plain(place))), fact('Full backups', schedule), fact('Retention', keep.replaceAll('=', ' ').replaceAll(',', ', ')), !isLocal() && fact('Written by', writes ? 'this member' : 'another member'));
+  const facts = h('dl', { class: 'facts' }, fact('Location', h('code', { class: 'key' }, plain(place))), fact('Full backups', schedule), fact('Retention', keep.replaceAll('=', ' ').replaceAll(',', ', ')), !isLocal() && fact('Written by', writes ? 'this member' : 'not this member'));
   if (stock.error) return [facts];
-  const command = (/** @type {string} */ text) => h('pre', { class: 'value command', tabindex: 0 }, plain(text));
   return [
     facts,
     h('h2', {}, 'What can be restored'),
     stock.spans.length === 0 ? h('p', { class: 'note' }, 'Nothing yet.') : table('What can be restored', ['From', 'Until', 'Revisions'], stock.spans.map(({ from, until, first, last }) => [
       from === null ? '' : when(from), until === null ? '' : when(until), first === last ? number(first) : `${number(first)} to ${number(last)}`])),
-    commands(['To bring deleted keys back, in the running cluster', mainstay('undo --prefix PREFIX')]),
-    h('p', { class: 'note' }, 'To restore any point in these periods to a new data directory:'),
-    command(local(`restore --from ${location} --at "10m ago" --data-dir DIRECTORY`)),
+    commands(['To bring deleted keys back, in the running cluster', mainstay('undo --prefix PREFIX')],
+      ['To restore any point in these periods to a new data directory', mainstay(`restore --from ${location} --at TIME --data-dir DIRECTORY`)]),
     h('h2', {}, 'The last drill'),
-    stock.drill ? drawDrill(stock.drill) : h('p', { class: 'note' }, 'No drill has run yet. A drill restores the newest state into a scratch member, compares it with the cluster, and says how long that took:'),
-    command(local(`backup drill --to ${location}`)),
+    stock.drill ? drawDrill(stock.drill) : h('p', { class: 'note' }, 'No drill has run yet. A drill restores the newest state into a scratch member, compares it with the cluster, and says how long that took.'),
+    commands(['Run a drill', mainstay(`backup drill --to ${location}`)]),
     h('h2', {}, 'Full backups', h('span', { class: 'count' }, `${counted(stock.count, 'backup')}, ${size(stock.bytes)}`)),
     stock.fulls.length > 0 && table('Full backups', ['Taken', 'Revision', 'Size', 'Checked'], stock.fulls.map(({ time: taken, revision, bytes, compared }) => [
       when(taken), number(revision), size(bytes), compared ? 'equal to the cluster' : 'intact'])),

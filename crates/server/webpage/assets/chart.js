@@ -62,7 +62,7 @@ export function chart(title, { end, step, bands }, lines, format, least) {
   const last = lines[0].values.length - 1;
   const span = last * step;
   const x = (/** @type {number} */ unixMs) => Math.min(Math.max(1 - (end - unixMs) / span, 0), 1) * WIDTH;
-  const ticks = span > 3 * DAY ? DAY_ONLY : span > 300000 ? TIME : SECOND;
+  const ticks = span > 3 * DAY ? DAY_ONLY : span > DAY ? DATE : span > 300000 ? TIME : SECOND;
   const moment = h('span', { class: 'muted' });
   const legend = h('ul', { class: 'legend' });
   const cursor = svg('line', { class: 'cursor', y1: 0, y2: HEIGHT });

@@ -1,6 +1,6 @@
 // Polls the figures of all members.
 
-import { adoptUser, call, data, isLocal } from './api.js';
+import { adoptUser, call, data, isLocal, session } from './api.js';
 import { judge, LOST, lostLocally } from './state.js';
 import { program } from './text.js';
 
@@ -9,7 +9,7 @@ import { program } from './text.js';
  * @typedef {object} Facts
  * @property {string} id
  * @property {string} version of etcd
- * @property {string} release of Mainstay; empty for 0.1
+ * @property {string} release of Mainstay; empty if it is not known
  * @property {string} leader empty if it knows none
  * @property {boolean} learner
  * @property {number} term
@@ -33,7 +33,7 @@ import { program } from './text.js';
 
 /** @typedef {{ id: string, facts: Facts | null, error: string | null, unknown?: string | null }} Asked the answer of a member; `facts` is null if it reports none, and `unknown` says why it could not be asked */
 /** @typedef {Asked & { name: string, learner: boolean, urls: string[], peers: string[], downSince: number | null }} Member */
-/** @typedef {{ verdict: string, headline: string, details: string[], next: string }} Answer whether the backup can be restored */
+/** @typedef {{ verdict: string, health: import('./state.js').Health, headline: string, details: string[], next: string }} Answer whether the backup can be restored */
 /** @typedef {{ unix_ms: number, kind: string, text: string }} Happening an event, with the names of members in its text */
 /** @typedef {Happening & { member: string, seen_by: string[] }} Report an event as members report it, with ids */
 /** @typedef {{ name: string, members: string[], may_be_lost: boolean }} Zone a zone with the names of its voting members */
@@ -103,12 +103,14 @@ export async function follow() {
  */
 export const named = (text) => text.replace(/\b[0-9a-f]{6,16}\b/g, (id) => known.get(id)?.name || id);
 
-/** Makes the next update read the names of members again, for example after a login. */
-export function forgetNames() {
+/** Updates the view, the names of members and the flags of commands, as after a login. */
+export function lookAgain() {
   namesAt = -Infinity;
+  return look();
 }
 
 async function look() {
+  const user = session()?.user;
   try {
     // Both requests run concurrently, so that the first view appears sooner.
     const [said] = await Promise.all([data('cluster', AbortSignal.timeout(5000)), learnNames()]);
@@ -118,10 +120,11 @@ async function look() {
     const events = /** @type {Happening[]} */ (said.events).map(({ unix_ms, kind, text }) => ({ unix_ms, kind, text: named(text) }));
     const zones = /** @type {Zone[]} */ (said.zones ?? []).map((zone) => ({ ...zone, members: zone.members.map(named) }));
     const { self, backups, backup, local = null } = said;
-    Object.assign(program, said.program);
+    // An answer from before a login would take the user out of the commands again.
+    if (local || user === session()?.user) Object.assign(program, said.program);
     if (local) adoptUser(local.user);
     const findings = /** @type {import('./checks.js').Finding[]} */ (said.findings ?? []).map((one) => ({ ...one, what: named(one.what), at: one.at.map(named) }));
-    const state = judge(self, members, backup, findings);
+    const state = judge(said.health, self, members, backup, findings);
     latest = { id: said.cluster, self, now: said.unix_ms, authEnabled: said.auth_enabled, local, findings, members, events, zones, backups, backup, state };
     others = local ? [] : members.filter(({ id }) => id !== self);
     if (!state.hasQuorum) quorum.abort();

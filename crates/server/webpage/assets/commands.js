@@ -1,8 +1,10 @@
 // The page only reads. For a change, it shows the command to copy.
 
+import { isLocal } from './api.js';
 import { toText } from './bytes.js';
+import { view } from './cluster.js';
 import { h } from './dom.js';
-import { mainstay, plain } from './text.js';
+import { local, mainstay, plain, prose, ticked } from './text.js';
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
 
@@ -34,14 +36,21 @@ export function commands(...rows) {
     };
     const button = h('button', { type: 'button', class: 'quiet', 'aria-label': `Copy: ${purpose}`, click: copy }, navigator.clipboard ? 'Copy' : 'Select');
     return h('li', {}, h('span', { class: 'muted' }, purpose), code, button);
-  }));
+  }), certificateNote());
 }
 
-/** How to find deleted keys, and get them back. @param {Bytes} key @param {boolean} isPrefix */
-export function ifDeleted(key, isPrefix) {
+/** How to bring back exactly this key; for a folder, what was last deleted in it. @param {Bytes} key @param {boolean} [isFolder] */
+export function ifDeleted(key, isFolder = false) {
   const word = argument(key);
   if (word === null) return false;
-  const keys = isPrefix ? `--prefix ${word}` : word;
+  if (!isFolder) return commands(['If exactly this key was deleted, see when', mainstay(`history ${word}`)], ['Bring it back', mainstay(`undo ${word}`)]);
   // The flag of undo takes the prefix as its value.
-  return commands(['If it was deleted, see when', mainstay(`history ${keys}`)], ['Bring it back', mainstay(`undo ${keys.replace(/^--prefix -- /, '--prefix=')}`)]);
+  return commands(['If keys in this folder were deleted, see when', mainstay(`history --prefix ${word}`)], ['Bring back the newest deletion in it', mainstay(`undo --prefix=${word.replace(/^-- /, '')}`)]);
+}
+
+/** A browser does not tell the page which certificate it has used, and the member does not know the files on the user's machine. */
+function certificateNote() {
+  const now = view();
+  const hasTls = now && 'members' in now && now.members.some(({ urls }) => urls.some((url) => url.startsWith('https:')));
+  return hasTls && !isLocal() && h('li', { class: 'note' }, h('span', {}, prose(`Set \`MAINSTAY_CERTS_DIR\` to the directory of your certificates first. On the page of ${ticked(local('ui'))}, the commands include them.`)));
 }

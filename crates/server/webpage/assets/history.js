@@ -34,8 +34,26 @@ const CHARTS = [
   ['Database', 'db_bytes', size, 1e6],
 ];
 
-/** The choice stays while the user moves between pages. */
-let range = HALF_HOUR;
+/** The choice stays while the user moves between pages, and after a reload. */
+const range = () => RANGES.find(([title]) => title === sessionStorage.getItem('range'))?.[1] ?? HALF_HOUR;
+
+/** The last figures of each member, which stay in the charts while it is down. @type {Map<string, { at: number, series: Series['members'][string] }>} */
+const lastSeries = new Map();
+/** @type {Week['members']} */
+const lastSamples = {};
+
+/**
+ * Adds the members that have answered earlier, with a gap since then.
+ * @param {Series} fine
+ * @param {number} now
+ * @returns {Series}
+ */
+function withAbsent({ step, members }, now) {
+  for (const [id, series] of Object.entries(members)) lastSeries.set(id, { at: now, series });
+  const moved = (/** @type {(number | null)[]} */ values, /** @type {number} */ at) => values.map((_, place) => values[place + Math.max(Math.round((now - at) / 1000 / step), 0)] ?? null);
+  const all = [...lastSeries].map(([id, { at, series }]) => [id, Object.fromEntries(Object.entries(series).map(([name, values]) => [name, moved(values, at)]))]);
+  return { step, members: Object.fromEntries(all) };
+}
 
 /**
  * Draws the section, and keeps it current.
@@ -45,30 +63,31 @@ let range = HALF_HOUR;
  */
 export async function followHistory(place, signal, only) {
   const [incidents, charts] = [h('div', { class: 'incidents' }), h('div', { class: 'charts' })];
-  const buttons = RANGES.map(([title, millis]) => h('button', { type: 'button', click: () => { range = millis; draw(); } }, title));
+  const buttons = RANGES.map(([title]) => h('button', { type: 'button', click: () => { sessionStorage.setItem('range', title); draw(); } }, title));
   const choice = h('div', { class: 'forms', role: 'group', 'aria-label': 'Time range' }, ...buttons);
   show(place, h('div', { class: 'title' }, h('h2', {}, 'History'), choice), incidents, charts);
   const drawIncidents = part(incidents, drawStory);
   const draw = async () => {
-    const chosen = range;
+    const chosen = range();
     buttons.forEach((button, at) => button.setAttribute('aria-pressed', String(RANGES[at][1] === chosen)));
     try {
       /** @type {[Week, Series | false]} */
       const [week, fine] = await Promise.all([data('incidents', signal), chosen === HALF_HOUR && data('history', signal)]);
       const now = view();
-      if (chosen !== range || !now || 'lost' in now) return;
+      if (chosen !== range() || !now || 'lost' in now) return;
       const bands = week.story.incidents.filter(({ unix_ms, millis }) => unix_ms + millis >= now.now - chosen);
       const gaps = week.story.gaps.filter(({ unix_ms }) => unix_ms === null || unix_ms >= now.now - chosen);
       const withNames = (/** @type {any} */ one) => ({ ...one, text: named(one.text) });
       drawIncidents({ incidents: bands.map(withNames), gaps: gaps.map(withNames) });
 
-      const { step, members } = fine || coarse(week, now.now, chosen);
+      const { step, members } = fine ? withAbsent(fine, now.now) : coarse({ ...week, members: Object.assign(lastSamples, week.members) }, now.now, chosen);
       const shown = now.members.map((one, at) => ({ ...one, style: `series-${at % STYLES}` })).filter(({ id }) => id === (only ?? id));
       const known = shown.map(({ id }) => members[id]?.db_bytes ?? []).map((values) => [...values].reverse().findLastIndex((value) => value !== null) + 1);
       const length = fine ? Math.max(VALUES_MIN, ...known) : chosen / 1000 / step + 1;
       const lines = (/** @type {string} */ series) => shown.map(({ id, name, style }) => ({ name, style, values: members[id]?.[series]?.slice(-length) ?? Array(length).fill(null) }));
       const period = { end: now.now, step: step * 1000, bands };
-      show(charts, ...CHARTS.map(([title, series, format, least]) => shown.length > 0 && chart(title, period, lines(series), format, least)));
+      const isEmpty = !fine && known.every((count) => count === 0);
+      show(charts, isEmpty && h('p', { class: 'note' }, `Members record a point of this range every ${time(step)}, and have none yet.`), ...CHARTS.map(([title, series, format, least]) => shown.length > 0 && chart(title, period, lines(series), format, least)));
     } catch (error) {
       if (!signal.aborted) show(charts, trouble(error));
     }

@@ -35,6 +35,8 @@ export async function keys(main, [link], signal) {
     show(main, h('h1', {}, 'Keys'), frame.root);
   }
   const { root, detail } = frame;
+  // In a narrow window, the key has hidden the tree.
+  const left = /** @type {HTMLElement | null} */ (root.querySelector('a.leaf[aria-current]'));
   const mark = () => {
     for (const shown of root.querySelectorAll('a.leaf')) {
       if (shown.getAttribute('href') === `#/keys/${link}`) shown.setAttribute('aria-current', 'true');
@@ -44,8 +46,10 @@ export async function keys(main, [link], signal) {
   mark();
   if (link !== undefined) reveal(root, fromLink(link)).then(mark);
   root.classList.toggle('has-detail', link !== undefined);
-  if (link === undefined) show(detail, empty('No key is open', 'Choose one in the tree, or type it above.'));
-  else await openKey(detail, fromLink(link), signal);
+  if (link === undefined) {
+    show(detail, empty('No key is open', 'Choose one in the tree, or type it above.'));
+    left?.focus();
+  } else await openKey(detail, fromLink(link), signal);
 }
 
 /** For the button of each folder, the function that opens or closes it. @type {WeakMap<Element, () => Promise<void>>} */
@@ -74,6 +78,7 @@ async function reveal(root, key) {
 async function build(signal) {
   const detail = h('section', { class: 'detail', 'aria-label': 'Key' });
   const tree = h('div', { class: 'tree' });
+  const missing = h('section', { 'aria-label': 'Missing key' });
   const typed = h('input', { id: 'find-key', type: 'search', placeholder: '/registry/pods/', autocapitalize: 'none', spellcheck: 'false', autocomplete: 'off' });
   let finding = new AbortController();
   const find = h('form', {
@@ -83,14 +88,29 @@ async function build(signal) {
       finding.abort();
       finding = new AbortController();
       const { signal: own } = finding;
-      const wanted = fromTyped(typed.value);
+      const exact = fromTyped(typed.value);
+      // Pasted text often ends with a space, but so may a key.
+      const wanted = typed.value === typed.value.trim() || await get(exact, { keysOnly: true }, own).catch(() => null) ? exact : fromTyped(typed.value.trim());
+      show(missing);
       await (wanted === '' ? plant(tree) : lookFor(tree, wanted, own)).catch((error) => { if (!own.aborted) show(tree, trouble(error)); });
-      if (wanted !== '' && await get(wanted, { keysOnly: true }, own).catch(() => null)) window.location.hash = `#/keys/${toLink(wanted)}`;
+      // A key that the user may not read is not known to be missing.
+      const pair = wanted === '' ? undefined : await get(wanted, { keysOnly: true }, own).catch(() => undefined);
+      if (pair) visit(`#/keys/${toLink(wanted)}`);
+      else if (pair === null) show(missing, h('p', { class: 'note' }, 'There is no key ', keyText(wanted), '.'), ifDeleted(wanted, wanted.endsWith('/')));
     },
   }, h('label', { for: 'find-key' }, 'Key, prefix or part of a key'), h('div', { class: 'row' }, typed, h('button', {}, 'Find')));
   await plant(tree, signal);
-  const root = h('div', { class: 'split' }, h('section', { 'aria-label': 'Tree of keys' }, find, tree), detail);
+  const root = h('div', { class: 'split' }, h('section', { 'aria-label': 'Tree of keys' }, find, tree, missing), detail);
+  tree.addEventListener('click', ({ target }) => {
+    if (/** @type {Element} */ (target).closest('a.leaf')?.getAttribute('href') === window.location.hash) visit(window.location.hash);
+  });
   return { root, detail };
+}
+
+/** Opens a key, and reads it again if it is already open. @param {string} hash */
+function visit(hash) {
+  if (window.location.hash === hash) window.dispatchEvent(new Event('hashchange'));
+  else window.location.hash = hash;
 }
 
 /**
@@ -219,46 +239,57 @@ function folder(label, prefix, span) {
  * @param {HTMLElement} detail
  * @param {Bytes} key
  * @param {AbortSignal} signal
+ * @returns {Promise<void>}
  */
 async function openKey(detail, key, signal) {
   const back = h('a', { class: 'back', href: '#/keys' }, 'All keys');
   const title = h('h2', { class: 'key-title', tabindex: -1 }, keyText(key));
-  const pair = await get(key, { keysOnly: true }, signal);
+  const pair = await get(key, { keysOnly: isSecret(key) }, signal);
   if (!pair) {
-    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never existed.'), key !== '' && ifDeleted(key, false));
+    show(detail, back, title, empty('This key does not exist', 'It was deleted, has expired, or never existed.'), key !== '' && ifDeleted(key));
     return;
   }
   const value = h('section', { 'aria-label': 'Value' });
   const past = h('section', { 'aria-label': 'History' });
   const kind = h('p', { class: 'lead' });
+  const [figures, change] = [h('div', {}), h('section', { 'aria-label': 'Commands' })];
   const word = argument(key);
-  const change = word !== null && h('section', { 'aria-label': 'Commands' }, h('h3', {}, 'In a terminal'),
-    commands(['Overwrite it with a file, and drop its lease', mainstay(`put --if-revision ${pair.modified} ${word} < FILE`)], ['Delete the key', mainstay(`del ${word}`)]));
-  show(detail, back, title, kind, facts(pair), value, past, change);
+  const describe = (/** @type {Pair} */ shown, /** @type {boolean} */ isWhole) => {
+    show(figures, facts(shown, isWhole));
+    if (word === null) return;
+    show(change, h('h3', {}, 'In a terminal'),
+      commands(['Overwrite it with a file, and drop its lease', mainstay(`put --if-revision ${shown.modified} ${word} < FILE`)], ['Delete the key', mainstay(`del ${word}`)]));
+  };
+  show(detail, back, title, kind, figures, value, past, change);
   title.focus({ preventScroll: window.innerWidth > 800 });
-  const open = async () => {
-    const full = await get(key, {}, signal);
-    if (!full) return;
+  const open = async (/** @type {Pair | null} */ full) => {
+    if (!full) return openKey(detail, key, signal);
+    describe(full, true);
     const what = await about(full.value);
     if (what) show(kind, h('strong', {}, plain(what.kind)), ' ', plain(what.name), what.namespace !== '' && h('span', {}, ' in ', plain(what.namespace)));
-    show(value, h('h3', {}, 'Value', h('span', { class: 'count' }, size(full.value.length))), await valueView(full.value));
-    await history(past, pair, signal);
+    show(value, h('h3', {}, 'Value', h('span', { class: 'count' }, size(full.value.length))), await valueView(full.value, signal));
+    return history(past, full, signal);
   };
   if (!isSecret(key)) {
-    await open();
+    await open(pair);
     return;
   }
+  describe(pair, false);
   show(value, h('div', { class: 'secret' }, h('p', {}, 'The name of this key suggests a secret. Its value was not loaded.'),
-    h('button', { type: 'button', click: () => open().catch((error) => show(value, trouble(error))) }, 'Show the value')));
+    h('button', { type: 'button', click: () => get(key, {}, signal).then(open).catch((error) => show(value, trouble(error))) }, 'Show the value')));
 }
 
-/** @param {Pair} pair */
-function facts({ key, created, modified, version, lease }) {
+/**
+ * @param {Pair} pair
+ * @param {boolean} isWhole a read without the value does not tell the lease
+ */
+function facts({ key, created, modified, version, lease }, isWhole) {
+  const name = BigInt.asUintN(64, lease).toString(16);
   return h('dl', { class: 'facts' },
     fact('Changed at revision', number(modified)),
     fact('Created at revision', number(created)),
     fact('Written', counted(version, 'time')),
-    lease !== 0n && fact('Lease', h('a', { href: `#/leases/${BigInt.asUintN(64, lease).toString(16)}` }, BigInt.asUintN(64, lease).toString(16))),
+    fact('Lease', lease !== 0n ? h('a', { href: `#/leases/${name}` }, name) : isWhole ? 'none' : 'shown with the value'),
     fact('Live', h('a', { href: `#/watch/${toLink(key)}` }, 'Watch it')));
 }
 
@@ -304,15 +335,19 @@ async function history(place, newest, signal) {
 function versionRow(now, before, current, why, signal) {
   const content = h('div', {});
   const load = async () => {
-    const at = async (/** @type {Pair} */ pair) => comparable((await get(pair.key, { revision: pair.modified }, signal))?.value ?? '');
+    const at = async (/** @type {Pair} */ pair) => (await get(pair.key, { revision: pair.modified }, signal))?.value ?? '';
+    const value = await at(now);
+    const word = argument(now.key);
+    const back = !current && word !== null && commands(['Bring this version back', mainstay(`undo --revision ${now.modified} ${word}`)]);
     if (!before) {
-      show(content, h('p', { class: 'note' }, why), h('pre', { class: 'value', tabindex: 0 }, plain((await at(now)).slice(0, 100_000), true)));
+      show(content, h('p', { class: 'note' }, why), await valueView(value, signal), back);
       return;
     }
-    const rows = differences(diff(await at(before), await at(now)));
+    const rows = differences(diff(await comparable(await at(before)), await comparable(value)));
+    const whole = h('div', { class: 'row' }, h('button', { type: 'button', click: async () => whole.replaceWith(await valueView(value, signal)) }, 'Show the whole version'));
     show(content, rows.some((row) => row && row.sign !== ' ')
       ? h('pre', { class: 'value diff', tabindex: 0 }, ...rows.slice(0, LINES_MAX).map(diffLine), rows.length > LINES_MAX && `${number(rows.length - LINES_MAX)} more lines`)
-      : h('p', { class: 'note' }, 'It was written again with the same value.'));
+      : h('p', { class: 'note' }, 'It was written again with the same value.'), whole, back);
   };
   const details = h('details', {
     toggle: () => { if (details.open && !content.hasChildNodes()) load().catch((error) => show(content, trouble(error))); },

@@ -1,6 +1,5 @@
 // The state of the cluster and its members, and their history.
 
-import { isLocal } from './api.js';
 import { answerLines } from './backups.js';
 import { news, view } from './cluster.js';
 import { cards, h, part, put, show } from './dom.js';
@@ -69,7 +68,7 @@ export async function overview(main, _path, signal) {
     drawZones(now.zones);
     drawEvents(now.events.slice(-EVENTS_MAX).reverse());
     drawEncryption(keysOf(now.members));
-    drawBackup(now.backup && { verdict: now.backup.verdict, headline: now.backup.headline, details: now.backup.details, next: now.backup.next });
+    drawBackup(now.backup && { verdict: now.backup.verdict, health: now.backup.health, headline: now.backup.headline, details: now.backup.details, next: now.backup.next });
   };
   news.addEventListener('view', draw, { signal });
   draw();
@@ -201,5 +200,5 @@ function syncTone(seconds) {
 
 /** @param {import('./cluster.js').Facts} facts */
 export function releaseOf({ release, version }) {
-  return release === 'etcd' ? `etcd ${version}` : release || (isLocal() ? 'unknown' : '0.1');
+  return release === 'etcd' ? `etcd ${version}` : release || 'unknown';
 }

@@ -2,7 +2,6 @@
 
 import { session } from './api.js';
 import { toLink } from './bytes.js';
-import { ifDeleted } from './commands.js';
 import { h, put, show, trouble } from './dom.js';
 import { below, names } from './ranges.js';
 import { readable } from './rights.js';
@@ -79,7 +78,9 @@ async function permitted(read) {
 export async function search(place, text, signal) {
   /** @type {Reader} */
   const read = (span, limit) => names(span, limit, signal);
-  const step = searcher(text, await permitted(read), read);
+  const spans = await permitted(read);
+  const isWhole = spans.some(({ from, end }) => from <= '\0' && end === '\0');
+  const step = searcher(text, spans, read);
   signal.throwIfAborted();
   const said = h('p', { class: 'note', role: 'status' });
   const list = h('ul', { class: 'matches' });
@@ -91,8 +92,9 @@ export async function search(place, text, signal) {
     const { matches, searched, isDone } = await step();
     put(list, ...matches.map((key) => h('li', {}, h('a', { class: 'leaf', href: `#/keys/${toLink(key)}` }, keyText(key)))));
     const count = list.childElementCount;
-    show(said, count === 0 ? 'No key contains ' : `${counted(count, 'key contains', 'keys contain')} `, keyText(text), isDone ? '.' : `, among the first ${counted(searched, 'key')}.`);
-    show(more, isDone && count === 0 && ifDeleted(text, true), !isDone && h('button', { type: 'button', click: () => grow().catch((error) => show(more, trouble(error))) }, 'Search further'));
+    show(said, count === 0 ? 'No key contains ' : `${counted(count, 'key contains', 'keys contain')} `, keyText(text), isDone ? '.' : `, among the first ${counted(searched, 'key')}.`,
+      !isWhole && ' Only the keys that you may read were searched.');
+    show(more, !isDone && h('button', { type: 'button', click: () => grow().catch((error) => show(more, trouble(error))) }, 'Search further'));
   };
   await grow();
 }

@@ -39,7 +39,7 @@ async function partsOf(prefix, signal) {
   const { total, children, omitted, is_partial: isPartial } = await usage(toLink(prefix), signal);
   const bars = children.map((child) => {
     const name = fromBase64(child.name);
-    return bar(keyText(name.slice(prefix.length) || name), child, total, child.is_prefix ? `#/space/${toLink(name)}` : null);
+    return bar(keyText(name.slice(prefix.length) || name), child, total, `#/${child.is_prefix ? 'space' : 'keys'}/${toLink(name)}`);
   });
   const left = (/** @type {keyof Usage} */ field) => children.reduce((rest, child) => rest - child[field], total[field]);
   const others = { keys: left('keys'), live_bytes: left('live_bytes'), history_bytes: left('history_bytes'), recent_bytes: left('recent_bytes') };

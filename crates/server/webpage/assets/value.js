@@ -77,7 +77,7 @@ function hex(value, from, to) {
 }
 
 /**
- * A long text that is revealed piece by piece with a "Show more" button.
+ * A long text that is revealed piece by piece: the button "Show more" doubles what is shown.
  * @param {number} length
  * @param {number} step
  * @param {(from: number, to: number) => Node | string} piece
@@ -87,7 +87,7 @@ function growing(length, step, piece) {
   const more = h('div', { class: 'row' });
   let shown = 0;
   const grow = () => {
-    const to = Math.min(shown + step, length);
+    const to = Math.min(shown + Math.max(step, shown), length);
     text.append(piece(shown, to));
     shown = to;
     show(more, shown < length && h('button', { type: 'button', click: grow }, `Show more of ${size(length)}`));
@@ -97,10 +97,11 @@ function growing(length, step, piece) {
 }
 
 /**
- * A value with a button for each format.
+ * A value with a button for each format, and a link to download it.
  * @param {Bytes} value
+ * @param {AbortSignal} signal frees the download
  */
-export async function valueView(value) {
+export async function valueView(value, signal) {
   const all = await forms(value);
   const content = h('div', {});
   const buttons = h('div', { class: 'forms', role: 'group', 'aria-label': 'Show the value as' });
@@ -118,5 +119,7 @@ export async function valueView(value) {
   put(buttons, ...all.map(([form]) => h('button', { type: 'button', click: () => choose(form) }, form)));
   if (value === '') return h('p', { class: 'muted' }, 'The value is empty.');
   choose(all[0][0]);
-  return h('div', {}, buttons, content);
+  const href = URL.createObjectURL(new Blob([/** @type {Uint8Array<ArrayBuffer>} */ (toArray(value))], { type: 'application/octet-stream' }));
+  signal.addEventListener('abort', () => URL.revokeObjectURL(href));
+  return h('div', {}, buttons, content, h('p', { class: 'links' }, h('a', { href, download: 'value' }, 'Download')));
 }

@@ -1,11 +1,11 @@
 // Shows changes as they happen.
 
-import { stream } from './api.js';
-import { fromLink, fromTyped, toBase64 } from './bytes.js';
+import { call, stream } from './api.js';
+import { fromLink, fromTyped, toBase64, toLink } from './bytes.js';
 import { view } from './cluster.js';
 import { cards, empty, h, heading, show, trouble } from './dom.js';
 import { asked, below, pairOf } from './ranges.js';
-import { clock, counted, keyLabel, keyText, number, plain, readable } from './text.js';
+import { clock, counted, keyLabel, keyText, number, plain, readable, sentence } from './text.js';
 import { about, isSecret } from './value.js';
 
 /** Maximum number of changes that are shown. Older ones are removed. */
@@ -21,7 +21,10 @@ const HEAD = ['Received', 'Revision', 'Change', 'Key', 'Value'];
  * @param {string[]} path
  * @param {AbortSignal} signal
  */
-export function watch(main, [link], signal) {
+export async function watch(main, [link], signal) {
+  // A watch reports a missing login only as text. This read fails with an error that opens the login.
+  await call('kv/range', { key: toBase64('\0'), count_only: true, serializable: true }, signal).catch((error) => { if (error.needsLogin) throw error; });
+  if (signal.aborted) return;
   const linked = fromLink(link ?? '');
   const typed = h('input', { id: 'watched', value: keyLabel(linked), placeholder: 'all keys', autocapitalize: 'none', spellcheck: 'false', autocomplete: 'off' });
   const exact = h('input', { type: 'checkbox', id: 'exact', checked: link !== undefined });
@@ -43,7 +46,11 @@ export function watch(main, [link], signal) {
     button.textContent = 'Watch';
     said.textContent = why;
   };
+  const choice = () => `${exact.checked} ${typed.value}`;
+  /** What was chosen when the watch started. Another choice starts it again. */
+  let started = '';
   const start = () => {
+    started = choice();
     // The label of a key with special characters cannot be converted back to the key's bytes.
     const wanted = typed.value === keyLabel(linked) ? linked : fromTyped(typed.value);
     watched = { range: exact.checked ? { key: toBase64(wanted) } : asked(below(wanted)), next: 0, seen: 0 };
@@ -72,7 +79,7 @@ export function watch(main, [link], signal) {
           listen();
           return;
         }
-        if (reply.canceled) throw new Error(reply.cancel_reason || 'The member has ended the watch.');
+        if (reply.canceled) throw new Error(sentence(reply.cancel_reason?.replace(/^.*etcdserver: /, '') || 'the member has ended the watch.'));
         const events = reply.events ?? [];
         mine.next = events.length > 0 ? Number(events[events.length - 1].kv.mod_revision) + 1 : mine.next || Number(reply.header.revision) + 1;
         mine.seen += events.length;
@@ -92,9 +99,10 @@ export function watch(main, [link], signal) {
   document.addEventListener('visibilitychange', listen, { signal });
   const form = h('form', {
     class: 'find',
+    input: () => { button.textContent = watched && started === choice() ? 'Stop' : 'Watch'; },
     submit: (/** @type {SubmitEvent} */ event) => {
       event.preventDefault();
-      if (watched) stop('Stopped');
+      if (watched && started === choice()) stop('Stopped');
       else start();
     },
   }, h('label', { for: 'watched' }, 'Key or prefix'), h('div', { class: 'row' }, typed, button),
@@ -118,7 +126,7 @@ async function row(event) {
   const deleted = event.type === 'DELETE';
   const change = deleted ? 'deleted' : pair.version === 1 ? 'created' : 'changed';
   const cells = [
-    clock(Date.now()), number(pair.modified), h('span', { class: `change ${change}` }, change), keyText(pair.key),
+    clock(Date.now()), number(pair.modified), h('span', { class: `change ${change}` }, change), h('a', { href: `#/keys/${toLink(pair.key)}` }, keyText(pair.key)),
     deleted ? '' : isSecret(pair.key) ? h('span', { class: 'muted' }, 'hidden: its name suggests a secret') : await summary(pair.value),
   ];
   return h('tr', {}, ...cells.map((cell, place) => h('td', { 'data-head': HEAD[place], class: cell === '' ? 'none' : null }, cell)));
@@ -128,6 +136,8 @@ async function row(event) {
 async function summary(value) {
   const what = value.length > 4 ? await about(value) : null;
   if (what) return h('span', {}, h('strong', {}, plain(what.kind)), ' ', plain(what.name));
-  const text = readable(value.slice(0, 4 * VALUE_MAX)).slice(0, VALUE_MAX);
-  return h('code', {}, plain(text), value.length > text.length && '…');
+  // A cut inside a character would turn the whole text into escapes.
+  const start = value.length > 4 * VALUE_MAX ? value.slice(0, 4 * VALUE_MAX).replace(/[\xc0-\xff][\x80-\xbf]*$/, '') : value;
+  const text = readable(start);
+  return h('code', {}, plain(text.slice(0, VALUE_MAX)), (start !== value || text.length > VALUE_MAX) && '…');
 }

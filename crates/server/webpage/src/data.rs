@@ -2,14 +2,15 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use advice::{Advice, Cluster, mainstay};
+use advice::{Cluster, mainstay};
 use bytes::Bytes;
-use doctor::{Finding, Id, Layout, Report, Seen, Zone};
+use doctor::{Finding, Health, Id, Layout, Report, Seen, Zone};
 use http::{
-    HeaderValue, Response,
-    header::{CACHE_CONTROL, CONTENT_TYPE},
+    HeaderValue, Response, StatusCode,
+    header::{CACHE_CONTROL, CONTENT_TYPE, LOCATION},
 };
 use incidents::{Asked, SAMPLE_STEP};
+use routes::Route;
 use serde_json::{Value, json};
 
 use crate::{assets::protect, series::NAMES};
@@ -20,12 +21,14 @@ const WEEK_MS: u64 = 7 * 24 * 3_600_000;
 pub fn cluster(seen: &[Seen], findings: Vec<Finding>, address: &Cluster, mut fields: Value) -> Value {
     let backup = doctor::backup_of(seen).map(|mut summary| {
         summary.details.extend(summary.witnesses());
-        summary.next = Advice::decode(&summary.next).render(address);
-        summary
+        let mut backup = json!(summary);
+        backup["health"] = json!(Health::of(&doctor::of_backup(&summary)));
+        backup
     });
     // The browser's clock may differ from the clock that timestamps the events.
     fields["unix_ms"] = json!(unix_ms());
     fields["members"] = seen.iter().map(member).collect();
+    fields["health"] = json!(Health::of(&findings));
     fields["findings"] = checks(findings, address);
     fields["program"] =
         json!({ "words": mainstay!("").render(address), "etcdctl": mainstay!("etcdctl").render(address) });
@@ -64,6 +67,15 @@ fn member(one: &Seen) -> Value {
 fn zone(zone: &Zone<'_>) -> Value {
     let members: Vec<String> = zone.members.iter().map(|one| one.label()).collect();
     json!({ "name": zone.name, "members": members, "may_be_lost": zone.may_be_lost })
+}
+
+/// Leads a browser to the page. It must not remember that, because another program may have the port later.
+pub fn redirect() -> Response<Bytes> {
+    let mut response = Response::new(Bytes::new());
+    *response.status_mut() = StatusCode::PERMANENT_REDIRECT;
+    response.headers_mut().insert(LOCATION, HeaderValue::from_static(Route::UiFiles.path()));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
 }
 
 /// A response with JSON.

@@ -8,6 +8,7 @@
 use std::net::IpAddr;
 
 use advice::Cluster;
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Response, StatusCode,
@@ -91,13 +92,19 @@ fn own_origin(secure: bool, request: &Parts) -> String {
 }
 
 /// Leads a command to the address at which the browser has reached this member. Without it, a command that is copied from the
-/// page would go to the user's current context.
+/// page would go to the user's current context. The query `user` has the name of the user who is logged in, in base64.
 pub fn cluster_of(secure: bool, request: &Parts) -> Cluster {
-    Cluster::default().with_flag_or_variable(
-        "endpoints",
-        "ETCDCTL_ENDPOINTS".into(),
-        &own_origin(secure, request),
-    )
+    let endpoints = own_origin(secure, request);
+    let cluster =
+        Cluster::default().with_flag_or_variable("endpoints", "ETCDCTL_ENDPOINTS".into(), &endpoints);
+    let user =
+        request.uri.query().and_then(|query| URL_SAFE_NO_PAD.decode(query.strip_prefix("user=")?).ok());
+    match user {
+        Some(user) => {
+            cluster.with_flag_or_variable("user", "ETCDCTL_USER".into(), &String::from_utf8_lossy(&user))
+        }
+        None => cluster,
+    }
 }
 
 /// The refusal if a request names another host, or comes from another site.

@@ -1,6 +1,9 @@
 //! The figures of a member over the last half hour, in bounded memory.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::VecDeque,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
 
@@ -58,36 +61,45 @@ impl Totals {
 /// The samples, oldest first.
 #[derive(Debug, Default)]
 pub struct Ring {
-    before: Option<Totals>,
-    samples: VecDeque<Sample>,
+    before: Option<(Instant, Totals)>,
+    /// Each with the beginning and the end of its step.
+    samples: VecDeque<(Instant, Instant, Sample)>,
 }
 
 impl Ring {
     /// A ring whose first step begins with these counts.
-    pub fn after(totals: Totals) -> Ring {
-        Ring { before: Some(totals), ..Ring::default() }
+    pub fn after(at: Instant, totals: Totals) -> Ring {
+        Ring { before: Some((at, totals)), ..Ring::default() }
     }
 
-    /// Ends a step. `None` if the member did not answer.
-    pub fn push(&mut self, now: Option<Totals>) {
-        let sample = now.as_ref().zip(self.before.as_ref()).map(|(now, before)| now.since(before, STEP));
-        if self.samples.len() == SAMPLES_MAX {
-            self.samples.pop_front();
+    /// Ends a step. `None` if the member did not answer. A step in which the process was frozen stays a gap.
+    pub fn push(&mut self, at: Instant, now: Option<Totals>) {
+        if let Some(((begun, before), now)) = self.before.as_ref().zip(now.as_ref())
+            && at - *begun < 2 * STEP
+        {
+            if self.samples.len() == SAMPLES_MAX {
+                self.samples.pop_front();
+            }
+            self.samples.push_back((*begun, at, now.since(before, at - *begun)));
         }
-        self.samples.push_back(sample.unwrap_or_default());
-        self.before = now;
+        self.before = now.map(|now| (at, now));
     }
 
     /// The 99th percentile of the duration of log syncs in the last step; 0 if there were none.
     pub fn sync_seconds(&self) -> f64 {
-        self.samples.back().and_then(|[.., sync_seconds, _]| *sync_seconds).unwrap_or(0.0)
+        self.samples.back().and_then(|(.., [.., sync_seconds, _])| *sync_seconds).unwrap_or(0.0)
     }
 
-    /// All series by name, of equal length. Values that are not known are null.
-    pub fn series(&self) -> Value {
-        let missing = SAMPLES_MAX - self.samples.len();
+    /// All series by name, with a value for each step before `now`, so that those of all members have the same times. Values
+    /// that are not known are null.
+    pub fn series(&self, now: Instant) -> Value {
+        let sample = |steps: u32| {
+            let at = self.samples.partition_point(|(_, ended, _)| now - *ended > STEP * steps);
+            self.samples.get(at).filter(|(begun, ..)| now - *begun >= STEP * steps).map(|(.., sample)| sample)
+        };
+        let samples: Vec<_> = (1..=SAMPLES_MAX as u32).rev().map(sample).collect();
         let series = |at: usize| -> Value {
-            std::iter::repeat_n(None, missing).chain(self.samples.iter().map(|sample| sample[at])).collect()
+            samples.iter().map(|sample| sample.and_then(|sample| sample[at])).collect()
         };
         NAMES.iter().enumerate().map(|(at, name)| (*name, series(at))).collect()
     }
@@ -136,20 +148,25 @@ mod tests {
     #[test]
     fn samples_are_rates_within_a_bound() {
         let mut ring = Ring::default();
-        (1..=400).for_each(|n| ring.push(Some(totals(n))));
+        let start = Instant::now();
+        (1..=400).for_each(|n| ring.push(start + STEP * n, Some(totals(n.into()))));
         assert_eq!(ring.samples.len(), SAMPLES_MAX);
         let last = ["writes", "reads", "request_seconds", "sync_seconds", "db_bytes"]
-            .map(|name| ring.series()[name][SAMPLES_MAX - 1].take());
+            .map(|name| ring.series(start + STEP * 400 + STEP / 2)[name][SAMPLES_MAX - 1].take());
         assert_eq!(last, [2.0, 10.0, 0.25, 0.0019, 400.0]);
     }
 
     #[test]
-    fn a_missed_step_is_a_gap_and_not_a_peak() {
-        let mut ring = Ring::after(totals(0));
-        [Some(1), None, Some(3), Some(4)].into_iter().for_each(|n| ring.push(n.map(totals)));
+    fn a_missed_step_and_a_pause_are_gaps_and_shift_nothing() {
+        let start = Instant::now();
+        let mut ring = Ring::after(start, totals(0));
+        for (step, n) in [(1, Some(5)), (2, None), (3, Some(6)), (4, Some(7)), (7, Some(900)), (8, Some(901))]
+        {
+            ring.push(start + STEP * step, n.map(totals));
+        }
         assert_eq!(
-            json!(ring.series()["writes"].as_array().unwrap()[SAMPLES_MAX - 5..]),
-            json!([null, 2.0, null, null, 2.0])
+            json!(ring.series(start + STEP * 8 + STEP / 2)["writes"].as_array().unwrap()[SAMPLES_MAX - 9..]),
+            json!([null, 10.0, null, null, 2.0, null, null, null, 2.0])
         );
     }
 

@@ -84,7 +84,7 @@ fn at_client_port(route: Route, caller: Caller) -> u16 {
         Route::Rotate => from(Caller::Root, 409),
         // The request names no time.
         Route::HoldLeader => from(Caller::Root, 400),
-        Route::UiRedirect => 308,
+        Route::UiRoot | Route::UiRedirect => 308,
         Route::Version
         | Route::Vars
         | Route::CommandLine

@@ -19,7 +19,7 @@ fn run(input: &[u8]) {
     let Some(mut record) = Record::parse(input) else { return };
     let asked = |record: &Record| Asked::new(record.member, Ok(record.clone()), 5000);
     let as_read = asked(&record);
-    record.resume(9000);
+    record.resume(9000, 8000);
     let mut log = Log::default();
     log.prepend(std::mem::take(&mut record.events));
     let other = Record { member: MemberId(2), unix_ms: 7000, events: log.events().to_vec(), ..record };

@@ -225,7 +225,7 @@ func (c *cluster) initialCluster() string {
 
 func (c *cluster) launch(m *member) {
 	// On a busy machine, a round trip through the links can take longer than one between cities.
-	line := []string{harness.MustTarget(c.T).Path, "server", "--warning-quorum-round-trip=10s"}
+	line := []string{harness.MustTarget(c.T).Path, "server", "--ui", "--warning-quorum-round-trip=10s"}
 	if strings.ContainsRune(c.voters, etcd35) {
 		line = append(line, "--emulate-version=3.6")
 	}
@@ -261,7 +261,7 @@ func (c *cluster) httpFlag() string {
 
 func (c *cluster) fleetFile() []byte {
 	entry := map[string]string{"name": c.name, "endpoints": c.scheme + c.members[0].client}
-	if c.sharesURL {
+	if c.hidesMembers() {
 		entry["endpoints"] = c.join(func(m *member) string { return c.scheme + m.client })
 	}
 	if flag := strings.Fields(c.httpFlag()); len(flag) > 0 {

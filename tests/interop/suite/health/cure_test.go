@@ -66,7 +66,7 @@ func (c *cluster) follow(s step) {
 		c.Log(err, string(out))
 		return
 	case "fix-backup":
-		// No mishap touches the location, and a late backup catches up.
+		// A late backup catches up.
 		return
 	}
 	m := c.named(s.Member)

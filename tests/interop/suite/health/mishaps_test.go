@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,6 +19,8 @@ type mishap struct {
 	finding string
 	fits    func(shape) bool
 	act     func(*cluster, *member)
+	// mend is what a person does where doctor has no cure for programs.
+	mend func(*cluster, *member)
 	// endsStart is set if the member then runs on, but would end at its next start.
 	endsStart bool
 	// isSlow is set if members need many checks to notice it.
@@ -74,6 +77,35 @@ var mishaps = []mishap{
 			c.eventually(c.isHealthy)
 		}
 		c.check(os.RemoveAll(m.path("audit")))
+	}},
+	{name: "log-deleted", finding: "restart-unsafe", fits: threeOfOurs, act: func(c *cluster, m *member) {
+		segments, _ := filepath.Glob(m.path("data/member/wal/*.wal"))
+		c.check(os.Remove(segments[0]))
+		c.expect(c.root, 3, "member ok-to-stop "+m.name, ".wal")
+	}, mend: func(c *cluster, m *member) {
+		c.follow(step{"replace", m.name, []string{"--replace-lost-member"}})
+	}},
+	{name: "backup-unmounted", finding: "backup", fits: protected, isSlow: true, act: func(c *cluster, _ *member) {
+		c.check(os.Rename(c.path("backups"), c.path("away")))
+		c.check(os.WriteFile(c.path("backups"), nil, 0o600))
+	}, mend: func(c *cluster, _ *member) {
+		c.check(os.Remove(c.path("backups")))
+		c.check(os.Rename(c.path("away"), c.path("backups")))
+	}},
+	{name: "backup-flag-dropped", finding: "backup-stopped", fits: protected, isSlow: true, act: func(c *cluster, _ *member) {
+		c.eventually(func() error { return c.says(c.root, "get --prefix mainstay/backup/ --keys-only", "memory") })
+		for _, m := range c.members {
+			c.check(m.Stop(limit))
+			m.flags = slices.DeleteFunc(m.flags, func(flag string) bool { return strings.HasPrefix(flag, "--backup-") })
+			c.launch(m)
+			c.check(c.await(m))
+		}
+		c.eventually(func() error { return c.says(c.root, "doctor", "del --prefix mainstay/backup/memory/") })
+		c.expect(c.root, 0, "member ok-to-stop m1 --wait")
+	}, mend: func(c *cluster, _ *member) {
+		c.expect(c.root, 0, "del --prefix mainstay/backup/memory/ --yes")
+		// A single backup is no promise of more.
+		c.expect(c.root, 0, "backup now --to single")
 	}},
 	{name: "half-a-certificate", finding: "tls-files", fits: secured, endsStart: true, act: func(c *cluster, m *member) {
 		c.check(os.Truncate(m.path("server.crt"), 300))

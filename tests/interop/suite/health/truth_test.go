@@ -1,6 +1,9 @@
 package health
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,7 +20,8 @@ import (
 )
 
 // usualCases run without HEALTH_CASES, which asks for that many, drawn with HEALTH_SEED.
-var usualCases = []string{"few-rights/cut-off", "second-port/half-a-certificate", "lone/slow-disk", "three/other-backup-key", "zones/full-of-keys", "shared-url/log-directory-gone"}
+var usualCases = []string{"few-rights/cut-off", "second-port/half-a-certificate", "lone/slow-disk", "three/other-backup-key", "zones/full-of-keys", "shared-url/log-directory-gone",
+	"three/backup-unmounted", "three/backup-flag-dropped", "kubeadm/log-deleted"}
 
 // TestTruth lets a mishap happen to a shape, holds all that is said about it against puts and restarts, and runs the cure.
 func TestTruth(t *testing.T) {
@@ -43,6 +47,9 @@ func TestTruth(t *testing.T) {
 			c.detects(m)
 			c.tryGate(c.members[stopped], m)
 			c.detects(m)
+			if m.mend != nil {
+				m.mend(c, c.last())
+			}
 			c.cure()
 			if m.endsStart {
 				m.act(c, c.last())
@@ -95,8 +102,8 @@ func (c *cluster) writable() int {
 	return len(done)
 }
 
-// alerts returns the findings in the metrics of all members, and whether any has answered.
-func (c *cluster) alerts() (ids []string, hasAnswered bool) {
+// alerts returns the findings in the metrics of all members, and their colour, which is empty if none has answered.
+func (c *cluster) alerts() (ids []string, colour string) {
 	client := http.Client{Timeout: 2 * time.Second}
 	for _, m := range c.members {
 		if m.program != ours {
@@ -108,12 +115,64 @@ func (c *cluster) alerts() (ids []string, hasAnswered bool) {
 		}
 		page, _ := io.ReadAll(response.Body)
 		response.Body.Close()
-		hasAnswered = true
-		for _, match := range regexp.MustCompile(`mainstay_finding\{id="(.*?)"`).FindAllSubmatch(page, -1) {
+		colour = worse(colour, "green")
+		for _, match := range regexp.MustCompile(`mainstay_finding\{id="(.*?)",severity="(.*?)"`).FindAllSubmatch(page, -1) {
 			ids = append(ids, string(match[1]))
+			colour = worse(colour, map[string]string{"warn": "amber", "fail": "red"}[string(match[2])])
 		}
 	}
-	return ids, hasAnswered
+	return ids, colour
+}
+
+func worse(a, b string) string {
+	colours := []string{"", "green", "amber", "red"}
+	return colours[max(slices.Index(colours, a), slices.Index(colours, b))]
+}
+
+// fleetColour returns what fleet says, and its exit code.
+func (c *cluster) fleetColour() (string, int) {
+	c.check(os.WriteFile(c.path("fleet.json"), c.fleetFile(), 0o600))
+	fleet := c.command(nil, "fleet", "fleet.json", "--timeout=3s", "--output=json")
+	out, _ := fleet.Output()
+	var rows []struct{ Health string }
+	c.check(json.Unmarshal(out, &rows))
+	return rows[0].Health, fleet.ProcessState.ExitCode()
+}
+
+// pageColour returns the worst colour on the pages of the members.
+func (c *cluster) pageColour() (colour string) {
+	transport := &http.Transport{DisableKeepAlives: true}
+	if c.hasTLS {
+		pair, err := tls.LoadX509KeyPair(c.path("client.crt"), c.path("client.key"))
+		c.check(err)
+		authority, err := os.ReadFile(c.path("ca.crt"))
+		c.check(err)
+		transport.TLSClientConfig = &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
+		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(authority)
+	}
+	client := http.Client{Timeout: 3 * time.Second, Transport: transport}
+	for _, m := range c.members {
+		address := m.client
+		if c.hasSecondPort {
+			address = m.http
+		}
+		if m.program != ours {
+			continue
+		}
+		request, err := http.NewRequest(http.MethodGet, c.scheme+address+"/ui/data/cluster", nil)
+		c.check(err)
+		request.Header.Set("x-mainstay-page", "1")
+		if response, err := client.Do(request); err == nil {
+			var page struct{ Health string }
+			// A member that does not serve yet has a page that says only that.
+			if json.NewDecoder(response.Body).Decode(&page) != nil {
+				page.Health = "red"
+			}
+			response.Body.Close()
+			colour = worse(colour, page.Health)
+		}
+	}
+	return colour
 }
 
 func (c *cluster) isHealthy() error { return c.agrees("") }
@@ -123,10 +182,15 @@ func (c *cluster) agrees(wanted string) error {
 	writable := c.writable()
 	status, code := c.run(c.viewer, "status --timeout 3s"+c.httpFlag())
 	var found []string
+	hasFailure := false
 	for _, one := range c.doctor(c.viewer) {
 		found = append(found, one.ID)
+		hasFailure = hasFailure || one.Weight == "fail"
 	}
-	alerts, hasMetrics := c.alerts()
+	alerts, ofMetrics := c.alerts()
+	hasMetrics := ofMetrics != ""
+	ofFleet, fleetCode := c.fleetColour()
+	ofPages := c.pageColour()
 	var wrong []error
 	must := func(holds bool, what string) {
 		if !holds {
@@ -145,6 +209,10 @@ func (c *cluster) agrees(wanted string) error {
 	}
 	// Members learn of etcd's settings nothing, and of those of release 1.0 only the quota.
 	must(!hasMetrics || (len(alerts) == 0) == (wanted == "") || (wanted == "settings-differ" && !c.isOurs()), "the metrics disagree")
+	must((ofFleet == "green") == isHealthy, "fleet and status disagree")
+	must((ofFleet == "red") == hasFailure && (fleetCode == 3) == hasFailure, "fleet and doctor disagree")
+	must(ofPages == ofMetrics, "the page and the metrics disagree")
+	must(!hasMetrics || ofMetrics == ofFleet || (wanted == "settings-differ" && !c.isOurs()), "the metrics and fleet disagree")
 	for _, id := range alerts {
 		// To the others, a member that is cut off is down. Without a quorum, that is all that matters.
 		isCovered := (id == "member-down" && slices.Contains(found, "no-leader")) || slices.Contains(found, "no-quorum")
@@ -159,7 +227,8 @@ func (c *cluster) agrees(wanted string) error {
 	if len(wrong) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w\nputs work at %d members; doctor has %v; the metrics have %v\n%s", errors.Join(wrong...), writable, found, alerts, status)
+	return fmt.Errorf("%w\nputs work at %d members; doctor has %v; the metrics have %v; fleet is %s, the page %s\n%s",
+		errors.Join(wrong...), writable, found, alerts, ofFleet, ofPages, status)
 }
 
 // tryGate stops the member if that is approved. Then writes must go on, and it must come back.

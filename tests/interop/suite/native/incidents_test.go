@@ -107,7 +107,7 @@ func TestFileOfEvents(t *testing.T) {
 	for id := range int64(2) {
 		_, err := api.Lease.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: 0xa1 + id, TTL: 4})
 		if err == nil {
-			_, err = api.KV.Put(t.Context(), &pb.PutRequest{Key: []byte("secret-name"), Lease: 0xa1 + id})
+			_, err = api.KV.Put(t.Context(), &pb.PutRequest{Key: fmt.Append(nil, "secret-name", id), Lease: 0xa1 + id})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -126,10 +126,19 @@ func TestFileOfEvents(t *testing.T) {
 	if err := renewals.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
-	out := restart(func(string) error { return nil }).await(t, "m0 was stopped for", "status", "--since", "1h")
-	if !strings.Contains(out, "1 lease expired (00000000000000a2, last renewed") || strings.Contains(out, "crashed") {
-		t.Errorf("only the lease that was renewed is an incident, and a stop is no crash: %s", out)
+	c := restart(func(string) error { return nil })
+	if out := c.await(t, "lease 00000000000000a2 has expired", "status"); strings.Contains(out, "0a1") {
+		t.Errorf("only the lease that was renewed is an event: %s", out)
 	}
+	out := c.await(t, "m0 was stopped for", "status", "--since", "1h")
+	if !strings.Contains(out, "no lease expired") || strings.Contains(out, "crashed") {
+		t.Errorf("the lease has expired before the stop, and a stop is no crash: %s", out)
+	}
+
+	later := time.Now().Add(time.Minute)
+	restart(func(string) error {
+		return os.Chtimes(filepath.Join(cluster.Members[0].DataDir, "member/snap/db"), later, later)
+	}).await(t, "m0 has no record for", "status", "--since", "1h")
 
 	out = restart(func(path string) error { return os.Truncate(path, 100) }).await(t, "the events of m0 begin only here", "status", "--since", "1h")
 	if strings.Contains(out, "was stopped") {

@@ -139,6 +139,9 @@ func play(o order) (*Run, error) {
 		return nil, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 
+	if o.AsksForStory {
+		go l.churn()
+	}
 	run, t := &Run{Schedule: o.Schedule}, clock{time.Now().Add(warmUp)}
 	recovered := make(chan error)
 	go func() {

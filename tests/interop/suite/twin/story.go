@@ -7,12 +7,17 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // Incident is what `mainstay status --since` has said about a run.
 type Incident struct {
 	Causes []Cause
 	Text   string
+	Leases int `json:"expired_leases"`
+	Millis int
 }
 
 // Cause is a cause of an [Incident]. [cluster.story] replaces the ids of its members with their roles.
@@ -37,6 +42,26 @@ func roleIDs(byRole []*member) (map[string]string, error) {
 		}
 		return nil
 	})
+}
+
+// churnEvery is how often a client leaves its lease of churnTTL behind, as in a registry of services.
+const churnEvery, churnTTL = 500 * time.Millisecond, 2
+
+// churn grants leases, renews each once, and lets them expire.
+func (l *load) churn() {
+	c := l.clients[len(l.clients)-1]
+	for ticks := time.Tick(churnEvery); l.ctx.Err() == nil; <-ticks {
+		_ = within(callTimeout, func(ctx context.Context) error {
+			lease, err := c.Grant(ctx, churnTTL)
+			if err == nil {
+				_, err = c.Put(ctx, fmt.Sprint("churn/", lease.ID), "", clientv3.WithLease(lease.ID))
+			}
+			if err == nil {
+				_, err = c.KeepAliveOnce(ctx, lease.ID)
+			}
+			return err
+		})
+	}
 }
 
 // story asks the cluster what has happened to it.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"mainstay.dev/tests/interop/suite/harness"
 )
@@ -16,13 +17,13 @@ func storyJudge(t *testing.T) *Judge {
 	return j
 }
 
-// TestCauses plays one fault of each kind, and a run without one. A busy machine can pause a member by itself, so one
+// TestCauses plays one fault of each kind, two in a row, and a run without one, while leases come and go. A busy machine can pause a member by itself, so one
 // right story among the repeats is enough.
 func TestCauses(t *testing.T) {
 	j := storyJudge(t)
 	var all sync.WaitGroup
 	// A fault of no seconds is a calm run.
-	for _, text := range []string{"3 stall:L@0+3", "3 pause:L@0+3", "3 tls kill:L@0+2", "1 kill:L@0+2", "3 mute:F1@0+3", "3 replace:L@0+1", "3 lag:F1@0+0"} {
+	for _, text := range []string{"3 stall:L@0+3", "3 pause:L@0+3", "3 tls kill:L@0+2", "1 kill:L@0+2", "3 mute:F1@0+3", "3 replace:L@0+1", "3 lag:F1@0+0", "3 pause:F1@0+2 pause:F2@9+2"} {
 		all.Go(func() {
 			s := mustParse(t, text)
 			var told [][]Incident
@@ -32,7 +33,7 @@ func TestCauses(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				if f, cause := s.faults[0], run.firstCause(); f.seconds == 0 && len(run.Story) == 0 || f.seconds > 0 && cause != nil && f.explains(*cause, s.size) {
+				if isTold(s, run) {
 					return
 				}
 				told = append(told, run.Story)
@@ -41,6 +42,25 @@ func TestCauses(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// isTold reports whether each fault begins an incident of its own, which has no more leases than were alive during it.
+func isTold(s Schedule, run *Run) bool {
+	if s.faults[0].seconds == 0 {
+		return len(run.Story) == 0
+	}
+	told := slices.DeleteFunc(slices.Clone(run.Story), func(one Incident) bool { return len(one.Causes) == 0 })
+	for i, f := range s.faults {
+		if i >= len(told) || !f.explains(told[i].Causes[0], s.size) {
+			return false
+		}
+		// The leader looks for expired leases twice a second.
+		alive := time.Duration(told[i].Millis)*time.Millisecond + (churnTTL+1)*time.Second
+		if told[i].Leases > int(alive/churnEvery)+1 {
+			return false
+		}
+	}
+	return true
 }
 
 // TestDrawnCauses draws single faults until clients have noticed 100. It needs a machine that does nothing else.

@@ -71,11 +71,9 @@ impl Others {
 
 /// The page must come from the expected member: an advertised `localhost` can lead to a different member.
 fn size_in_metrics(page: &str, id: u64) -> Option<Size> {
-    let value = |series: &str| {
-        let number = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '))?;
-        number.trim().parse::<f64>().ok().map(|number| number as i64)
-    };
-    value(&format!("etcd_server_id{{server_id=\"{id:x}\"}}"))?;
+    let page = doctor::Metrics::read(page);
+    let value = |name| page.value(name).map(|number| number as i64);
+    page.labelled("etcd_server_id", "server_id", &format!("{id:x}"))?;
     Some(Size::new(
         value("etcd_mvcc_db_total_size_in_bytes")?,
         value("etcd_mvcc_db_total_size_in_use_in_bytes")?,

@@ -82,6 +82,7 @@ impl Running {
         );
 
         let data_dir = config.data_dir.clone();
+        let written_ms = record::last_write(&config.snap_dir().join("db"));
         let (member, peer_server, questions) = start_member(config, peers, setup, &peer_sockets)?;
         let handle = member.handle();
         let threads = Threads::new(handle.clone(), questions.as_ref().map(peer::Questions::runtime));
@@ -99,7 +100,7 @@ impl Running {
             encryption.clone(),
             Arc::clone(&placement),
         )?;
-        let keeper = record::Keeper::start(&data_dir, site.clone())?;
+        let keeper = record::Keeper::start(&data_dir, written_ms, site.clone())?;
         exposure.warn(handle.summary().auth_enabled());
         let network = &network;
         let services = Services {

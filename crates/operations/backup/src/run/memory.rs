@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Progress alone is recorded once in this many write intervals. Each put is a change that must be backed up too.
 const PACES: u64 = 60;
 
-const KEYS: &str = "mainstay/backup/memory/";
+const KEYS: &str = crate::Writers::MARKS;
 
 fn key(target: &Target) -> String {
     format!("{KEYS}{}", target.id())

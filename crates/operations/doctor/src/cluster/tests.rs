@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    Alarm, AlarmKind, DataHash, Id, Report, of_hashes, ranked,
+    Alarm, AlarmKind, DataHash, Id, Report, Step, of_hashes, ranked,
     seen::samples::{members, report},
 };
 
@@ -122,7 +122,7 @@ fn members_that_differ() {
             "member-behind(): FixDisk m3 FixNetwork m3",
         ),
         (
-            |id, one| (one.release, one.up_seconds) = (third(id, "1.0.0", "").unwrap(), 90_000),
+            |id, one| (one.release, one.up_seconds) = (third(id, "1.2.0", "2.0.0").unwrap(), 90_000),
             "mixed-releases():",
         ),
         (|id, one| (one.release, one.up_seconds) = (third(id, "1.0.0", ETCD).unwrap(), 90_000), ""),
@@ -231,5 +231,21 @@ fn a_member_of_etcd_gets_none_of_our_flags() {
             (is_ours, !is_ours),
             "{found}"
         );
+    }
+}
+
+#[test]
+fn a_lost_member_is_told_whom_to_join() {
+    let mut seen = members("duuU");
+    seen.iter_mut().for_each(|one| one.endpoint = format!("https://{}:2379", one.name));
+    let next = of_cluster(&seen).remove(0).next.encode();
+    assert!(next.contains("`--join https://m2:2379,https://m3:2379`"), "{next}");
+}
+
+#[test]
+fn the_colour_is_that_of_the_worst_finding_that_alerts() {
+    use crate::Health::{self, Amber, Green, Red};
+    for (shape, health) in [("u", Green), ("uuuN", Green), ("uu?", Amber), ("uud", Red), ("uuud?", Red)] {
+        assert_eq!(Health::of(&of_cluster(&members(shape))), health, "{shape}");
     }
 }

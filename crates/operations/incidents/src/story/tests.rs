@@ -130,11 +130,64 @@ fn a_member_that_is_down_all_night_hides_no_other_incident() {
 }
 
 #[test]
-fn a_lease_that_was_renewed_leaves_a_trace() {
-    let expired = Expired { lease: 0xab, renewed_ms_ago: Some(3200) };
-    let rows = [(1, 1, 49_000, 200, DiskWait { longest_ms: 200 }), (1, 1, 50_000, 0, expired)];
+fn only_leases_that_were_last_renewed_before_the_end_are_an_effect() {
+    let expiry = |lease: u64| {
+        (1, 1, lease * 1000, 0, Expired { lease: lease.cast_signed(), renewed_ms_ago: Some(2000) })
+    };
+    let mut rows: Vec<Row> = (45..900).step_by(4).map(expiry).collect();
+    assert!(texts(asked(&rows)).is_empty());
+    rows.extend([(1, 1, 50_000, 1600, Paused), (1, 1, 90_000, 800, Paused)]);
     assert_eq!(
         texts(asked(&rows)),
-        ["cause not known; 1 lease expired (00000000000000ab, last renewed 3.2 s before)"]
+        [
+            "1 did not run for 1.6 s; 1 lease expired (0000000000000035, last renewed 2.0 s before)",
+            "1 did not run for 0.8 s; no lease expired"
+        ]
     );
+}
+
+#[test]
+fn another_fault_is_another_incident_and_a_removed_member_keeps_its_name() {
+    let mut asked =
+        asked(&[(1, 1, 40_000, 5000, Full), (1, 2, 50_000, 0, ENDED), (1, 2, 56_000, 0, Removed)]);
+    asked.remove(1);
+    asked[0].record.as_mut().unwrap().names.insert("2".into(), "cp2".into());
+    assert_eq!(
+        texts(asked),
+        [
+            "the database was full; no lease expired",
+            "cp2 (2) refused connections; cp2 (2) was removed; no lease expired"
+        ]
+    );
+}
+
+#[test]
+fn a_lost_quorum_is_named_but_a_member_that_is_cut_off_is_none() {
+    let leaderless = (1, 1, 108_000, 240_000, EventKind::CannotServe(Cause::NoLeader));
+    let lost =
+        |rows: &[Row]| tell(asked(rows), 0).incidents.iter().map(|incident| incident.no_quorum_millis).max();
+    let kills = [(1, 2, 50_000, 0, ENDED), (1, 3, 107_000, 0, ENDED), leaderless];
+    assert_eq!((lost(&[leaderless]), lost(&kills)), (Some(0), Some(240_000)));
+    assert!(texts(asked(&kills))[1].contains("there was no quorum for 4 min"));
+    let back = [2, 3].map(|member| (1, member, 107_500, 0, EventKind::Back));
+    assert_eq!(lost(&[&kills[..], &back].concat()), Some(0));
+}
+
+#[test]
+fn a_full_disk_is_no_stalled_one() {
+    let rows = [
+        (1, 1, 50_000, 27_000, EventKind::DiskFull),
+        (1, 1, 50_500, 26_100, DiskWait { longest_ms: 26_100 }),
+    ];
+    assert_eq!(texts(asked(&rows)), ["the disk of 1 was full; no lease expired"]);
+}
+
+#[test]
+fn a_lack_of_records_is_told_for_each_member() {
+    let mut asked = asked(&[(2, 2, 50_000, 70_900, EventKind::Unrecorded)]);
+    asked[0].record.as_mut().unwrap().since_ms = 9000;
+    asked[2].record.as_mut().unwrap().since_ms = 2000;
+    let story = tell(asked, 1000);
+    assert_eq!(Vec::from_iter(story.gaps.iter().flat_map(|gap| gap.unix_ms)), [9000, 50_000, 2000]);
+    assert!(story.incidents.is_empty() && story.gaps[1].text.starts_with("2 has no record for 70.9 s"));
 }

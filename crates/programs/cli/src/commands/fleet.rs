@@ -1,33 +1,28 @@
 //! `fleet`: checks many clusters, including etcd clusters. Shows which clusters have problems, why, and what to do.
 //!
-//! [`file`] reads the list of clusters, [`look`] queries them, [`judge`] evaluates the answers, and [`page`] serves the
+//! [`file`] reads the list of clusters, [`look`] queries them, and [`page`] serves the
 //! result to browsers and Prometheus. Nothing is stored. While the page is served, the command remembers when each
 //! problem began.
 
 mod backups;
 mod file;
 mod html;
-mod judge;
 mod look;
 mod page;
 mod terms;
 
-use std::time::SystemTime;
-
 use advice::{advice, mainstay};
+use doctor::{Finding, Health};
 use serde_json::{Value, json};
 use tokio::{sync::Semaphore, task::JoinSet};
 
-use self::{
-    file::Cluster,
-    judge::{Health, Trouble},
-};
+use self::file::Cluster;
 use crate::{
     context::Context,
     fail::{Done, Failed, UNHEALTHY},
     flag,
     output::{self, Format, shown},
-    table::{Row, Screen, Tone},
+    table::{Row, Screen},
 };
 
 /// Maximum number of clusters that are queried at once.
@@ -42,13 +37,40 @@ struct Report {
     /// The releases that its members run.
     releases: Vec<String>,
     /// Sorted by severity, worst first.
-    troubles: Vec<Trouble>,
+    problems: Vec<Problem>,
     /// The members, as targets for Prometheus.
     targets: Vec<Target>,
     /// Whether its backup can be restored, if it has a Mainstay backup.
     backup: Option<backup::Summary>,
     /// The Raft term, if a member answers and none keeps events.
     term: Option<u64>,
+}
+
+/// A finding that alerts, with the advice for its cluster.
+#[derive(Clone, Debug)]
+struct Problem {
+    finding: Finding,
+    /// The error of a backup, which may name its location. The page has no login, and leaves it out.
+    error: Option<String>,
+    /// How long it has existed, if known.
+    since: Option<String>,
+}
+
+impl Problem {
+    fn of(finding: Finding, cluster: &Cluster) -> Problem {
+        Problem { finding: finding.advising_for(&cluster.address), error: None, since: None }
+    }
+
+    /// The problem with its error.
+    fn text(&self) -> String {
+        let title = self.finding.title();
+        self.error.as_ref().map_or(title.clone(), |error| format!("{title}: {error}"))
+    }
+
+    fn json(&self) -> Value {
+        let Problem { finding, since, .. } = self;
+        json!({ "id": finding.kind, "health": Health::of([finding]), "what": self.text(), "since": since, "do": finding.next.encode() })
+    }
 }
 
 /// `HOST:PORT` of a member, and whether it uses TLS.
@@ -60,7 +82,7 @@ struct Target {
 
 impl Report {
     fn health(&self) -> Health {
-        self.troubles.iter().map(|trouble| trouble.health).max().unwrap_or(Health::Green)
+        Health::of(self.problems.iter().map(|problem| &problem.finding))
     }
 
     /// The state with the releases.
@@ -73,13 +95,12 @@ impl Report {
     }
 
     fn json(&self) -> Value {
-        let troubles = self.troubles.iter().map(Trouble::json);
         let mut all = json!({
             "name": self.name,
             "health": self.health().name(),
             "state": self.state,
             "releases": self.releases,
-            "troubles": troubles.collect::<Value>(),
+            "troubles": self.problems.iter().map(Problem::json).collect::<Value>(),
         });
         if let Some(backup) = &self.backup {
             all["backup"] = super::backup::answer::document(backup);
@@ -135,8 +156,7 @@ async fn look_at(clusters: &[Cluster]) -> Vec<Report> {
         asked.spawn(async move {
             // This only fails if the semaphore is closed, which never happens.
             let _permit = permits.acquire().await;
-            let seen = look::look(&cluster).await;
-            (permit, judge::report(&cluster, &seen, SystemTime::now()))
+            (permit, look::look(&cluster).await)
         });
     }
     let mut reports = asked.join_all().await;
@@ -147,20 +167,15 @@ async fn look_at(clusters: &[Cluster]) -> Vec<Report> {
 fn write(format: Format, reports: &[Report]) -> Done {
     let row = |report: &Report| {
         let health = report.health();
-        let worst = report.troubles.first();
+        let worst = report.problems.first();
         let cells = vec![
             report.name.clone(),
-            health.name().to_owned(),
+            health.name(),
             // Names and errors come from the clusters, and may contain control characters.
-            worst.map_or_else(|| report.line(), |trouble| shown(trouble.what.as_bytes())),
+            worst.map_or_else(|| report.line(), |problem| shown(problem.finding.title().as_bytes())),
         ];
-        let tone = match health {
-            Health::Green => Tone::Good,
-            Health::Amber => Tone::Warn,
-            Health::Red => Tone::Bad,
-        };
         let Value::Object(fields) = report.json() else { unreachable!("a report is an object") };
-        Row { fields, cells, tone: Some((1, tone)) }
+        Row { fields, cells, tone: Some((1, super::status::tone(health))) }
     };
     if format != Format::Plain {
         return output::rows(format, &["CLUSTER", "HEALTH", "WHY"], reports.iter().map(row).collect());
@@ -169,15 +184,13 @@ fn write(format: Format, reports: &[Report]) -> Done {
     sorted.sort_by_key(|report| std::cmp::Reverse(report.health()));
     output::rows(format, &["CLUSTER", "HEALTH", "WHY"], sorted.iter().map(|report| row(report)).collect())?;
     let screen = Screen::of_stdout();
-    for report in sorted.iter().filter(|report| !report.troubles.is_empty()) {
+    for report in sorted.iter().filter(|report| !report.problems.is_empty()) {
         output::say(format!("\n{}\n", report.name))?;
-        for trouble in &report.troubles {
-            let Trouble { health, since, next, .. } = trouble;
-            let what = trouble.text();
-            let weight = if *health == Health::Red { doctor::Weight::Fail } else { doctor::Weight::Warn };
-            let since = since.as_ref().map_or_else(String::new, |since| format!(" ({since})"));
-            let what = super::doctor::marked(weight, &format!("{}{since}", shown(what.as_bytes())), screen);
-            output::say(format!("{what}\n{}\n", screen.hang("    do: ", next)))?;
+        for problem in &report.problems {
+            let since = problem.since.as_ref().map_or_else(String::new, |since| format!(" ({since})"));
+            let what = format!("{}{since}", shown(problem.text().as_bytes()));
+            let what = super::doctor::marked(problem.finding.weight, &what, screen);
+            output::say(format!("{what}\n{}\n", screen.hang("    do: ", &problem.finding.next.encode())))?;
         }
     }
     for (name, backup) in sorted.iter().filter_map(|report| Some((&report.name, report.backup.as_ref()?))) {

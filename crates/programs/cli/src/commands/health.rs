@@ -3,6 +3,7 @@
 use advice::{Advice, advice, mainstay};
 use client::{Client, Reason, Settings};
 use proto::etcdserverpb as pb;
+use routes::Route;
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -13,7 +14,7 @@ use crate::{
     table::{Row, Tone},
 };
 
-/// Checks that each endpoint serves linearizable reads, and that there is no alarm.
+/// Checks that each endpoint serves linearizable reads, and that no alarm or full disk stops its writes.
 pub(crate) async fn run(context: Context) -> Done {
     let settings = context.settings()?;
     let mut asked = JoinSet::new();
@@ -29,7 +30,10 @@ pub(crate) async fn run(context: Context) -> Done {
                 Err(error) if error.reason() != Some(Reason::PermissionDenied) => {
                     Some(survey::describe(&error).into())
                 }
-                _ => alarms(&only).await,
+                _ => match alarms(&only).await {
+                    None => full_disk(&only).await,
+                    alarms => alarms,
+                },
             };
             (index, only.endpoints.concat(), problem, begun.elapsed())
         });
@@ -98,4 +102,12 @@ async fn alarms(settings: &Settings) -> Option<Advice> {
     names.dedup();
     (!names.is_empty())
         .then(|| advice!("alarm {}: `{}` says what to do", names.join(", "), mainstay!("doctor")))
+}
+
+/// A member refuses writes on a full disk without raising an alarm. etcd has no report.
+async fn full_disk(settings: &Settings) -> Option<Advice> {
+    let page = client::get_page(&settings.endpoints.concat(), settings, Route::Report.path()).await.ok()?;
+    let report: doctor::Report = serde_json::from_str(&page).ok()?;
+    let finding = report.findings.iter().find(|finding| finding.kind == doctor::Kind::DiskFull)?;
+    Some(output::shown(finding.what.as_bytes()).into())
 }

@@ -7,7 +7,7 @@ mod table;
 use std::time::Duration;
 
 use backup::{Summary, Verdict};
-use doctor::{Finding, Kind, Layout, Quorum, label_of, states};
+use doctor::{Finding, Health, Kind, Layout, Quorum, label_of, states};
 use serde_json::json;
 use survey::{Held, Releases, Survey};
 
@@ -34,7 +34,7 @@ enum State {
     Unknown,
     /// Everything works, but a finding alerts, for example because a member is missing.
     Degraded,
-    /// The database is full: only reads and deletes work.
+    /// The database or every disk is full: only reads and deletes work.
     ReadOnly,
     /// There is no quorum or leader, or a member has corrupt data.
     Unavailable,
@@ -50,13 +50,14 @@ impl State {
             State::Unavailable => "unavailable",
         }
     }
+}
 
-    fn tone(self) -> Tone {
-        match self {
-            State::Healthy => Tone::Good,
-            State::Unknown | State::Degraded => Tone::Warn,
-            State::ReadOnly | State::Unavailable => Tone::Bad,
-        }
+/// The colour in a terminal.
+pub(super) fn tone(health: Health) -> Tone {
+    match health {
+        Health::Green => Tone::Good,
+        Health::Amber => Tone::Warn,
+        Health::Red => Tone::Bad,
     }
 }
 
@@ -68,6 +69,7 @@ fn state_of(survey: &Survey) -> State {
     }
     let state = |finding: &Finding| match finding.kind {
         Kind::DatabaseFull => State::ReadOnly,
+        Kind::DiskFull if finding.at.len() == survey.seen.len() => State::ReadOnly,
         Kind::Unchecked => State::Unknown,
         _ => State::Degraded,
     };
@@ -78,7 +80,7 @@ fn state_of(survey: &Survey) -> State {
 pub(super) fn line_of(survey: &Survey, screen: Screen) -> String {
     let state = state_of(survey);
     let details = if survey.is_blind() { vec!["no member serves".to_owned()] } else { details(survey) };
-    [vec![screen.paint(state.name(), state.tone())], details].concat().join(" \u{b7} ")
+    [vec![screen.paint(state.name(), tone(Health::of(&survey.found)))], details].concat().join(" \u{b7} ")
 }
 
 fn details(survey: &Survey) -> Vec<String> {

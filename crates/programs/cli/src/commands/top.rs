@@ -15,7 +15,7 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use client::{Client, Interrupt, Settings, prefix_end};
-use doctor::Seen;
+use doctor::{Metrics, Seen};
 use serde_json::{Value, json};
 use survey::Survey;
 use tokio::{task::JoinSet, time::Instant};
@@ -79,7 +79,7 @@ struct Method {
 #[derive(Default)]
 struct Before {
     /// The metric counters at the last refresh, by endpoint.
-    counts: HashMap<String, (Instant, BTreeMap<String, f64>)>,
+    counts: HashMap<String, (Instant, Metrics)>,
     /// The settings with a token, and when the login began.
     login: Option<(Instant, Settings)>,
 }
@@ -214,7 +214,7 @@ async fn look(context: &Context, before: &mut Before) -> Done<Looked> {
         match page {
             Page::Top(top) => add(&mut all, &read(&top)),
             Page::Metrics(text) => {
-                let now = (Instant::now(), counts(&text));
+                let now = (Instant::now(), Metrics::read(&text));
                 if let Some((at, old)) = before.counts.get(&endpoint) {
                     add(&mut all, &between(old, &now.1, now.0.duration_since(*at)));
                 }
@@ -288,30 +288,12 @@ fn read_slow(one: &Value) -> Option<Slow> {
     Some(Slow { client: one["client"].as_str()?.to_owned(), keys, behind: one["behind"].as_i64()? })
 }
 
-/// The number of finished calls by method, and the watcher statistics, from a page of metrics.
-fn counts(page: &str) -> BTreeMap<String, f64> {
-    let mut counts = BTreeMap::new();
-    for line in page.lines().filter(|line| !line.starts_with('#')) {
-        let Some((series, value)) = line.rsplit_once(' ') else { continue };
-        let name = match series.split_once('{') {
-            Some(("grpc_server_handled_total", labels)) => {
-                labels.split_once("grpc_method=\"").and_then(|(_, rest)| rest.split('"').next())
-            }
-            None if series.starts_with("etcd_debugging_mvcc_") => Some(series),
-            _ => None,
-        };
-        if let (Some(name), Ok(value)) = (name, value.parse::<f64>()) {
-            *counts.entry(name.to_owned()).or_insert(0.0) += value;
-        }
-    }
-    counts
-}
-
-fn between(old: &BTreeMap<String, f64>, now: &BTreeMap<String, f64>, time: Duration) -> Busy {
+fn between(old: &Metrics, now: &Metrics, time: Duration) -> Busy {
     let seconds = time.as_secs_f64().max(0.001);
-    let gauge = |name: &str| now.get(name).copied().unwrap_or(0.0) as i64;
-    let methods = now.iter().filter(|(name, _)| !name.starts_with("etcd_")).filter_map(|(name, count)| {
-        let rate = (count - old.get(name).copied().unwrap_or(0.0)) / seconds;
+    let gauge = |name: &str| now.value(name).unwrap_or(0.0) as i64;
+    let [before, after] = [old, now].map(|page| page.sums("grpc_server_handled_total", "grpc_method"));
+    let methods = after.iter().filter_map(|(name, count)| {
+        let rate = (count - before.get(name).copied().unwrap_or(0.0)) / seconds;
         (rate > 0.0).then(|| (name.clone(), Method { rate, ..Method::default() }))
     });
     Busy {
@@ -377,7 +359,7 @@ mod tests {
     #[test]
     fn the_load_of_etcd_is_computed_from_two_readings() {
         let page = |count: u32| {
-            counts(&format!(
+            Metrics::read(&format!(
                 "# TYPE x\ngrpc_server_handled_total{{grpc_code=\"OK\",grpc_method=\"Put\"}} {count}\n\
                  grpc_server_handled_total{{grpc_code=\"Unknown\",grpc_method=\"Put\"}} 1\netcd_debugging_mvcc_watcher_total 3\n"
             ))

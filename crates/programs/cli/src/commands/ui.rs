@@ -66,7 +66,7 @@ pub(crate) async fn run(context: Context) -> Done {
     }
     tokio::select! {
         () = interrupt.wait() => {}
-        () = site.figures.follow(&context) => {}
+        refusal = site.figures.follow(&context) => return Err(refusal),
         () = site.figures.record() => {}
     }
     Ok(())
@@ -102,6 +102,7 @@ impl Site {
         }
         let name = request.uri.path().strip_prefix(route.path()).unwrap_or_default();
         let found = match route {
+            Route::LocalRoot => Ok(Some(webpage::data::redirect())),
             Route::LocalFiles => Ok(self.assets.answer(name, &request.headers)),
             Route::LocalCalls => {
                 return calls::answer(&self.figures.client, name, body).await.unwrap_or_else(calls::refusal);

@@ -11,8 +11,8 @@ pub(super) const KEY_COMMAND: Flag = FLAGS[1];
 pub(super) const KMS_SOCKET: Flag = FLAGS[2];
 pub(super) const KEY_TIMEOUT: Flag = Flag { has_units: true, ..FLAGS[3] };
 
-pub(super) const HTTP_ENDPOINTS: Flag = flag::HTTP_ENDPOINTS
-    .help("comma-separated --listen-client-http-urls of members that run etcd or Mainstay 1.0");
+pub(super) const HTTP_ENDPOINTS: Flag =
+    flag::HTTP_ENDPOINTS.help("comma-separated --listen-client-http-urls of members that run etcd");
 const CONVERT: &[Flag] = &[
     KEY_FILE,
     KEY_COMMAND,

@@ -80,6 +80,9 @@ impl Core {
         if local.summary.alarms().iter().any(|alarm| alarm.alarm() == AlarmType::Nospace) {
             observations::record(EventKind::Full, local);
         }
+        if self.persist.gauge().level() > Level::Ample {
+            observations::record(EventKind::DiskFull, local);
+        }
         self.proposals.expire(&self.raft, contact, outbox);
         for reply_to in self.apply_queue.take_late(local) {
             outbox.reply(reply_to, Err(Error::TimeoutWaitApplied));

@@ -131,10 +131,11 @@ pub(super) fn due(raft: &Raft, state: &mut State, local: &Local) -> Vec<Operatio
         return Vec::new();
     }
     let expired = state.leases_mut().expired(local.now, EXPIRED_PER_LOOK);
-    observations::record_expiries(
-        expired.iter().map(|id| (*id, state.leases_mut().take_renewal(*id))),
-        local,
-    );
+    let of_clients = expired.iter().filter_map(|id| {
+        let has_clients_keys = state.leases().keys(*id).any(|key| keyspace::Own::of(key).is_none());
+        has_clients_keys.then(|| (*id, state.leases_mut().take_renewal(*id)))
+    });
+    observations::record_expiries(of_clients, local);
     let mut operations: Vec<Operation> =
         expired.into_iter().map(|id| LeaseRevokeRequest { id: id.0 }.into()).collect();
     for _ in &operations {

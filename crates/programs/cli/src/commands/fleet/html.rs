@@ -3,13 +3,10 @@
 use std::{cmp::Reverse, time::Duration};
 
 use backup::Time;
-
+use doctor::Health;
 use usertext::html::{escaped, sentence};
 
-use super::{
-    Report,
-    judge::{Health, Trouble},
-};
+use super::{Problem, Report};
 
 /// The page. The reports were collected at `checked`, and are refreshed every `interval`.
 pub(super) fn page(reports: &[Report], checked: Time, interval: Duration) -> String {
@@ -71,16 +68,16 @@ fn counts(reports: &[Report]) -> String {
 
 fn card(report: &Report) -> String {
     let (tone, word) = look(report.health());
-    let trouble = |Trouble { what, since, next, .. }: &Trouble| {
+    let trouble = |Problem { finding, since, .. }: &Problem| {
         let since = since.as_ref().map(|since| format!("<span class=\"count\">{}</span>", escaped(since)));
         format!(
             "<dt>{}{}</dt><dd>{}.</dd>",
-            sentence(what),
+            sentence(&finding.title()),
             since.unwrap_or_default(),
-            sentence(next.trim_end_matches('.'))
+            sentence(finding.next.encode().trim_end_matches('.'))
         )
     };
-    let troubles: String = report.troubles.iter().map(trouble).collect();
+    let troubles: String = report.problems.iter().map(trouble).collect();
     format!(
         "<li class=\"is-{tone}\"><p class=\"word {tone}\">{word}</p><h2>{}</h2><p class=\"muted\">{}</p>{}</li>",
         escaped(&report.name),
@@ -94,20 +91,17 @@ mod tests {
     use super::*;
 
     fn report(name: &str, healths: &[Health]) -> Report {
-        let trouble = |&health| Trouble {
-            kind: doctor::Kind::Backup,
-            health,
-            what: name.into(),
-            error: None,
-            since: None,
-            next: "run `a <b>` ` c".into(),
+        let problem = |&health| {
+            let weight = if health == Health::Red { doctor::Weight::Fail } else { doctor::Weight::Warn };
+            let finding = doctor::Finding::unchecked(name.into(), "m1".into(), "run `a <b>` ` c");
+            Problem { finding: doctor::Finding { weight, ..finding }, error: None, since: None }
         };
-        let troubles = healths.iter().map(trouble).collect();
+        let problems = healths.iter().map(problem).collect();
         Report {
             name: name.into(),
             state: "1 member".into(),
             releases: vec![],
-            troubles,
+            problems,
             targets: vec![],
             backup: None,
             term: None,

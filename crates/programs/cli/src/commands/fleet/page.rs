@@ -18,7 +18,7 @@ use routes::{Mount, Open, Program, Route};
 use serde_json::{Value, json};
 use serve::{Answer, Config, Listen, Listener, Peer, RequestBody, Routes, Traffic};
 
-use super::{Report, file::Cluster, html, judge::Trouble, look_at, terms::Terms};
+use super::{Problem, Report, file::Cluster, html, look_at, terms::Terms};
 use crate::{
     fail::{Done, Failed},
     output,
@@ -51,14 +51,14 @@ impl Latest {
         let now = Instant::now();
         let mut since = BTreeMap::new();
         for report in &mut reports {
-            for trouble in &mut report.troubles {
-                trouble.error = None;
-                let name = (report.name.clone(), trouble.what.clone());
+            for problem in &mut report.problems {
+                problem.error = None;
+                let name = (report.name.clone(), problem.finding.title());
                 let first = self.since.get(&name).copied().unwrap_or(now);
                 since.insert(name, first);
                 let minutes = now.duration_since(first).as_secs() / 60;
-                if trouble.since.is_none() && minutes > 0 {
-                    trouble.since = Some(format!("for {}", output::count(minutes as i64, "minute")));
+                if problem.since.is_none() && minutes > 0 {
+                    problem.since = Some(format!("for {}", output::count(minutes as i64, "minute")));
                 }
             }
         }
@@ -82,7 +82,7 @@ pub(super) async fn serve(address: &str, clusters: Vec<Cluster>) -> Done {
     let mut take = |mut reports: Vec<Report>| {
         for ((report, terms), cluster) in reports.iter_mut().zip(&mut terms).zip(&clusters) {
             let finding = report.term.and_then(|term| terms.add(Instant::now(), term));
-            report.troubles.extend(finding.map(|finding| Trouble::of(&finding, cluster)));
+            report.problems.extend(finding.map(|finding| Problem::of(finding, cluster)));
         }
         latest.lock().ignore_poison().take(reports);
     };
@@ -201,7 +201,7 @@ mod tests {
             name: name.into(),
             state: "1 member".into(),
             releases: vec![],
-            troubles: vec![],
+            problems: vec![],
             targets,
             backup: None,
             term: None,

@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -69,11 +69,15 @@ impl Figures {
         self.latest.lock().ignore_poison().clone()
     }
 
-    pub(super) async fn follow(&self, context: &Context) {
+    /// Returns only when the password is no longer valid, which no retry mends.
+    pub(super) async fn follow(&self, context: &Context) -> Failed {
         loop {
             sleep(PAUSE).await;
             let next = look(context, &self.client).await;
-            *self.latest.lock().ignore_poison() = next;
+            match next {
+                Err(failed) if failed.reason == Some(Reason::AuthenticationFailed) => return failed,
+                next => *self.latest.lock().ignore_poison() = next,
+            }
         }
     }
 
@@ -95,9 +99,9 @@ impl Figures {
             for id in ids {
                 recorded.entry(id).or_default();
             }
-            recorded
-                .iter_mut()
-                .for_each(|(id, ring)| ring.push(pages.get(id).map(|page| totals(&Metrics::read(page)))));
+            recorded.iter_mut().for_each(|(id, ring)| {
+                ring.push(Instant::now(), pages.get(id).map(|page| totals(&Metrics::read(page))));
+            });
         }
     }
 
@@ -111,7 +115,7 @@ impl Figures {
             "history" => {
                 let own = pages::available::<Value>(self.client.settings(), &look.seen, Route::Series).await;
                 let recorded = self.recorded.lock().ignore_poison();
-                let all = recorded.iter().map(|(id, ring)| (*id, ring.series())).chain(own);
+                let all = recorded.iter().map(|(id, ring)| (*id, ring.series(Instant::now()))).chain(own);
                 let members: Value = all.map(|(id, series)| (Id(id).to_string(), series)).collect();
                 Some(data(&json!({ "step": STEP.as_secs(), "members": members })))
             }
@@ -142,9 +146,7 @@ impl Figures {
     /// A page about some keys, from the first member that has it.
     async fn of_member(&self, path: &str, keys: Span) -> Done<Option<Response<Bytes>>> {
         let look = self.latest()?;
-        for (one, _) in states(&look.seen)
-            .filter(|(_, report)| report.depth >= Depth::Pages && report.release != doctor::ETCD)
-        {
+        for (one, _) in states(&look.seen).filter(|(_, report)| report.depth == Depth::Whole) {
             match get_page(&one.endpoint, &logged_in(&self.client), path).await {
                 Ok(text) => return Ok(Some(page(text.into()))),
                 Err(error) if error.reason() == Some(Reason::PageNotFound) => {}
@@ -164,9 +166,12 @@ impl Figures {
 async fn look(context: &Context, client: &Client) -> Done<Arc<Look>> {
     if client.token().is_some() {
         // Any call renews a token that has expired. The survey reports what else is wrong.
-        let _ = client
-            .range(pb::RangeRequest { key: vec![0].into(), serializable: true, ..Default::default() })
-            .await;
+        let request = pb::RangeRequest { key: vec![0].into(), serializable: true, ..Default::default() };
+        if let Err(error) = client.range(request).await
+            && error.reason() == Some(Reason::AuthenticationFailed)
+        {
+            return Err(error.into());
+        }
     }
     let settings = logged_in(client);
     let survey = Survey::take(&settings, context.flags.get(flag::HTTP_ENDPOINTS)).await?;
@@ -193,7 +198,10 @@ async fn look(context: &Context, client: &Client) -> Done<Arc<Look>> {
 /// etcd has the durations of requests only with `--metrics extensive`.
 fn totals(page: &Metrics) -> Totals {
     let count = |name| page.value(name).unwrap_or(0.0) as u64;
-    let requests = |name| KEY_METHODS.iter().map(|method| page.sum(name, "grpc_method", method)).sum::<f64>();
+    let requests = |name| {
+        let sums = page.sums(name, "grpc_method");
+        KEY_METHODS.iter().filter_map(|method| sums.get(*method)).sum::<f64>()
+    };
     Totals {
         writes: count("etcd_mvcc_put_total").saturating_add(count("etcd_mvcc_delete_total")),
         reads: count("etcd_mvcc_range_total"),
