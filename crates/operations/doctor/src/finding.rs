@@ -218,7 +218,7 @@ mod tests {
         let shown = |sent: &Value| {
             Finding::deserialize(sent).unwrap().next.render(&Cluster::default().with_flag("context", "s"))
         };
-        assert_eq!(shown(&sent), r"`mainstay a`\x1b: mainstay --context=s top; `mainstay --context=s du`");
+        assert_eq!(shown(&sent), r"`mainstay a`\u001b: mainstay --context=s top; `mainstay --context=s du`");
         sent.as_object_mut().unwrap().remove("parts");
         assert!(shown(&sent).ends_with("`mainstay --context=s du`"), "as release 1.2 sends it");
     }
