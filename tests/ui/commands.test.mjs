@@ -75,11 +75,11 @@ const TIMEOUT_FLAGS = ['--timeout', '60s'];
 test('fleet names each fault, and nothing else', async () => {
   const { code, stdout } = await run('fleet', 'clusters.yaml', '-o', 'json', ...TIMEOUT_FLAGS);
   assert.equal(code, 3);
-  const found = Object.fromEntries(JSON.parse(stdout).map(({ name, health, troubles }) => [name, [health, ...troubles.map(({ what }) => what.replace(/(does not answer):.*/, '$1'))]]));
+  const found = Object.fromEntries(JSON.parse(stdout).map(({ name, health, troubles }) => [name, [health, ...troubles.map(({ what }) => what.replace(/(does not answer|database uses).*/, '$1'))]]));
   assert.deepEqual(found, {
     well: ['green'],
     '<b>at risk</b>': ['red', 'member m2 does not answer'],
-    full: ['red', 'the database is full: alarm NOSPACE (m0)'],
+    full: ['red', 'the database is full: alarm NOSPACE (m0)', 'the database uses'],
     stale: ['red', 'the newest backup is too old'],
   });
   assert.match(JSON.parse(stdout).find(({ name }) => name === 'well').releases.join(), /^[1-9]\d*\.\d+\.\d+$/);

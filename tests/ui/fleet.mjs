@@ -170,7 +170,7 @@ try {
   assert.deepEqual([reports.length, faults.length], [SINGLES + 5, expected.length]);
   expected.forEach(([name, health, what], at) => {
     assert.deepEqual(faults[at].slice(0, 2), [name, health]);
-    assert.equal(faults[at].length, 3);
+    assert.equal(faults[at].length, name === 'the quota is full' ? 4 : 3);
     assert.match(faults[at][2], what);
   });
   console.log('each is named, and nothing else');

@@ -329,14 +329,21 @@ func (b *bench) askMember(t *testing.T, name string, victim *sample, answers map
 	}
 	stdout, _, _ = try(t, "fleet", file, "-o", "json")
 	fleet := parse[[]struct {
-		Health string
-		Backup report
+		Troubles []struct{ ID, Health string }
+		Backup   report
 	}](t, stdout)[0]
-	if fleet.Backup.Verdict == "" && fleet.Health == "red" {
+	health := "green"
+	for _, trouble := range fleet.Troubles {
+		// The sample's own writer has stopped.
+		if trouble.ID != "backup-stopped" {
+			health = trouble.Health
+		}
+	}
+	if fleet.Backup.Verdict == "" && health == "red" {
 		// `fleet` gives no verdict if it finds no backup: it treats the location as a directory of snapshot files.
 		fleet.Backup.Verdict = "empty"
 	}
-	if (fleet.Health == "green") != (fleet.Backup.Verdict == "current") {
+	if (health == "green") != (fleet.Backup.Verdict == "current") {
 		t.Fatalf("%s: fleet says %s", name, stdout)
 	}
 	answers["fleet"] = fleet.Backup
