@@ -160,17 +160,17 @@ try {
   faults.sort(([a], [b]) => a.localeCompare(b));
   const expected = [
     ['a member lags', 'amber', new RegExp(`^member ${follower.name} is [5-9]\\d\\d\\d entries behind$`)],
-    ['one more loss', 'amber', /^member m2 does not answer: /],
-    ['the backup is old', 'amber', /^the newest backup is too old$/],
+    ['one more loss', 'red', /^member m2 does not answer: /],
+    ['the backup is old', 'red', /^the newest backup is too old$/],
     ['the certificate expires', 'amber', /^the certificate expires in [67] days \(m0\)$/],
-    ['the quota is full', 'red', /^the database is full: writes are refused$/],
+    ['the quota is full', 'red', /^the database is full: alarm NOSPACE /],
     ['the release is unsafe', 'red', /^member m0 runs 3\.5\.2, which can corrupt data when it crashes$/],
   ];
   console.log(faults.map((fault) => `  ${fault.join(': ')}`).join('\n'));
   assert.deepEqual([reports.length, faults.length], [SINGLES + 5, expected.length]);
   expected.forEach(([name, health, what], at) => {
     assert.deepEqual(faults[at].slice(0, 2), [name, health]);
-    assert.equal(faults[at].length, 3);
+    assert.equal(faults[at].length, name === 'the quota is full' ? 4 : 3);
     assert.match(faults[at][2], what);
   });
   console.log('each is named, and nothing else');
