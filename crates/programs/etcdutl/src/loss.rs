@@ -162,7 +162,7 @@ impl Loss {
             self.line(&format!("  {}: to continue with what is left, run `{command}`{key}", survivor.damage));
         } else if committed < last {
             self.line(&format!(
-                "  --force-new-cluster drops {} not known to be committed, which `mainstay recover` keeps: {}",
+                "  etcd's --force-new-cluster drops {} not known to be committed, which Mainstay keeps: {}",
                 entries(last - committed),
                 run(committed + 1, last)
             ));

@@ -1,7 +1,7 @@
 //! Decides which entries in the files of a stopped member are certain: no other member can have replaced them.
 //!
-//! The commit index in the log lags, because it is written after the entries that it covers. `--force-new-cluster`,
-//! `mainstay recover` and `mainstay repair` all ask here how far they may go beyond it.
+//! The commit index in the log lags, because it is written after the entries that it covers. `mainstay recover`
+//! and `mainstay repair` ask here how far they may go beyond it.
 
 use cluster::Cluster;
 use prost::Message;
@@ -17,18 +17,24 @@ use types::{
 /// If `own` is the only voter at `commit`, that is its whole log: it is a quorum by itself. A voter that a later entry
 /// adds changes nothing, because a change of members takes effect only after its commit index is in the log.
 pub fn certain_index(cluster: &Cluster, own: MemberId, entries: &[Entry], commit: u64) -> u64 {
-    let (committed, later) = entries.split_at(entries.partition_point(|entry| entry.index <= commit));
-    let mut cluster = cluster.clone();
-    committed.iter().for_each(|entry| change_members(&mut cluster, entry));
-    if !cluster.voters().map(|member| member.id).eq([own]) {
+    let mut committed = cluster.clone();
+    let known = entries.iter().take_while(|entry| entry.index <= commit);
+    known.for_each(|entry| change_members(&mut committed, entry));
+    if !committed.voters().map(|member| member.id).eq([own]) {
         return commit;
     }
     // Raft never removes the last voter.
-    let kept = later.iter().take_while(|entry| {
+    last_as_member(cluster, own, entries, commit)
+}
+
+/// The last index before an entry beyond `commit` leaves the cluster without `own`; at least `commit`.
+pub(crate) fn last_as_member(cluster: &Cluster, own: MemberId, entries: &[Entry], commit: u64) -> u64 {
+    let mut cluster = cluster.clone();
+    let kept = entries.iter().take_while(|entry| {
         change_members(&mut cluster, entry);
-        cluster.member(own).is_some()
+        entry.index <= commit || cluster.member(own).is_some()
     });
-    kept.last().map_or(commit, |entry| entry.index)
+    kept.last().map_or(commit, |entry| entry.index.max(commit))
 }
 
 fn change_members(cluster: &mut Cluster, entry: &Entry) {

@@ -2,7 +2,7 @@
 //! [`Journal`]. Jobs that arrive during a sync are written together before the next one.
 //!
 //! A hard state that only moves the commit index waits for the next batch, which ends with the newest hard state
-//! anyway. If none comes soon, it is written without a sync: `--force-new-cluster` drops the entries above the commit
+//! anyway. If none comes soon, it is written without a sync: etcd's `--force-new-cluster` drops the entries above the commit
 //! index that a killed member has left in its log.
 
 mod journal;

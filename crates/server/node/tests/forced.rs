@@ -51,7 +51,7 @@ fn a_forced_single_member_cluster_continues_and_can_be_extended() {
     alone.published();
     assert_eq!(alone.id, id, "it keeps its id");
     assert_eq!(get(&alone.port, "k4").as_deref(), Some("1"));
-    assert_eq!(get(&alone.port, "unheard"), None, "it was never committed");
+    assert_eq!(get(&alone.port, "unheard").as_deref(), Some("v"), "the others may have committed it");
     assert_eq!(alone.members(true).iter().map(|member| member.id).collect::<Vec<_>>(), [id.0]);
     put(&alone.port, "after", "1").unwrap();
 
@@ -108,6 +108,6 @@ fn power_may_fail_at_any_time() {
     alone.published();
     assert_eq!(alone.members(true).len(), 1);
     assert_eq!(get(&alone.port, "k0").as_deref(), Some("1"));
-    assert_eq!(get(&alone.port, "unheard"), None);
+    assert_eq!(get(&alone.port, "unheard").as_deref(), Some("v"));
     alone.stop(&network);
 }

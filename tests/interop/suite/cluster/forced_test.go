@@ -11,8 +11,8 @@ import (
 )
 
 // TestForceNewCluster kills all three members. Upstream and the target each continue with
-// --force-new-cluster on a copy of the third member's data, and must report the same id, members
-// and revision. A copy is then opened by the other binary without the flag.
+// --force-new-cluster on a copy of the third member's data, and must report the same id and
+// members. The target must have every write, and upstream may drop the last. A copy is then opened by the other binary without the flag.
 func TestForceNewCluster(t *testing.T) {
 	etcd, target := harness.MustEtcd(t, "3.7"), harness.MustTarget(t)
 	for _, mix := range []string{"eee", "ttt"} {
@@ -21,6 +21,8 @@ func TestForceNewCluster(t *testing.T) {
 			g.write(200)
 			g.caughtUp(g.Members[1].Client(t))
 			id := g.memberID(1)
+			written, err := g.Members[1].Client(t).Maintenance.HashKV(g.ctx, &pb.HashKVRequest{})
+			g.must(err)
 			for _, s := range g.Members {
 				s.Kill()
 			}
@@ -37,6 +39,12 @@ func TestForceNewCluster(t *testing.T) {
 					t.Fatalf("%s leaves %+v, and %s finds %+v", first.Label, found, second.Label, again)
 				}
 				known = append(known, found)
+			}
+			if known[1].revision != written.Header.Revision || known[1].hash != written.Hash {
+				t.Fatalf("the target goes on with %+v, and had %v", known[1], written)
+			}
+			if known[0].revision < known[1].revision {
+				known[0].revision, known[0].hash = known[1].revision, known[1].hash
 			}
 			if known[0] != known[1] {
 				t.Fatalf("upstream goes on with %+v, the target with %+v", known[0], known[1])

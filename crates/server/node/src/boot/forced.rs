@@ -1,7 +1,8 @@
 //! `--force-new-cluster`: this member continues as a cluster of one, with its data and its ids
 //! (contract/semantics.md 8.10).
 //!
-//! Entries that the others may have replaced are dropped ([`certain_index`]). All other members
+//! The whole log counts as committed, as in `mainstay recover`: the others may have acknowledged any of its writes, and a write
+//! without an answer may always take effect. Only this member's own uncommitted removal ends it. All other members
 //! are removed by conf changes that bypass consensus. These changes are written to the log and synced before raft
 //! starts. They are first applied to a copy of the membership: if raft refused one of them, no later start could get
 //! past it.
@@ -17,9 +18,9 @@ use types::{
 };
 use wal::{Metadata, Wal};
 
-use crate::{boot_error::BootError, certain::certain_index, config::Config};
+use crate::{boot_error::BootError, certain::last_as_member, config::Config};
 
-/// Truncates the log after its certain entries, and appends conf changes that remove the others. `entries` begin above
+/// Commits the log, and appends conf changes that remove the others. `entries` begin above
 /// the log's start; the hard state's commit index is at least the database's applied index.
 ///
 /// # Errors
@@ -34,7 +35,7 @@ pub(super) fn forget_others(
 ) -> Result<HardState, BootError> {
     let own = metadata.node_id;
     let unapplied = &entries[entries.partition_point(|entry| entry.index <= state.applied())..];
-    let kept = certain_index(state.cluster(), own, unapplied, hard_state.commit);
+    let kept = last_as_member(state.cluster(), own, unapplied, hard_state.commit);
     let dropped = entries.last().map_or(0, |entry| entry.index.saturating_sub(kept));
     entries.retain(|entry| entry.index <= kept);
     let mut cluster = state.cluster().clone();
@@ -56,7 +57,7 @@ pub(super) fn forget_others(
     let commit = changes.last().map_or(kept, |entry| entry.index);
     let forced = HardState { commit, ..hard_state };
     if dropped > 0 {
-        log!(Warn, "--force-new-cluster drops the last entries of the log, which are not known to be committed; the other members may have acknowledged their writes",
+        log!(Warn, "--force-new-cluster drops the end of the log from this member's removal on; the other members may have acknowledged its writes",
             "dropped-entries" => dropped, "first-dropped-index" => kept + 1, "last-dropped-index" => kept + dropped);
     }
     // A change of members is applied only after its commit index is durable.

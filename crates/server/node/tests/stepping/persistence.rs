@@ -474,9 +474,9 @@ fn forced_after_a_put(initial_cluster: &str) -> (bool, String) {
 }
 
 #[test]
-fn a_forced_start_keeps_the_log_of_a_lone_voter_and_counts_what_it_drops() {
-    let (is_kept, warnings) = forced_after_a_put(ALONE);
-    assert!(is_kept && !warnings.contains("dropped-entries"), "{warnings}");
-    let (is_kept, warnings) = forced_after_a_put(&config().initial_cluster);
-    assert!(!is_kept && warnings.contains(r#""dropped-entries":1,"#), "{warnings}");
+fn a_forced_start_keeps_the_whole_log() {
+    for initial_cluster in [ALONE, &config().initial_cluster] {
+        let (is_kept, warnings) = forced_after_a_put(initial_cluster);
+        assert!(is_kept && !warnings.contains("dropped-entries"), "{warnings}");
+    }
 }
