@@ -291,6 +291,13 @@ impl Archive {
         if let Some(failure) = self.listing.unread.clone() {
             return failure.prevents(self.target.url(), "no full backup can be read");
         }
+        if let Some(file) = self.target.directory().and_then(snapshots::kind::snapshot_in) {
+            let (url, file) = (self.target.url(), file.to_string_lossy());
+            let file = usertext::escape::shell_word(file.as_bytes());
+            return Error::Missing(format!(
+                "there is no full backup at {url}, but a snapshot file: --from {file}"
+            ));
+        }
         let broken = match self.catalogue.broken.len() {
             0 => String::new(),
             some => format!(" that is usable ({some} incomplete or damaged)"),

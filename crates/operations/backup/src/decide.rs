@@ -11,6 +11,7 @@ pub(crate) mod follow;
 pub(crate) mod fork;
 pub(crate) mod fulls;
 pub(crate) mod jobs;
+pub(crate) mod jump;
 pub(crate) mod later;
 pub(crate) mod leases;
 pub(crate) mod memory;

@@ -54,6 +54,9 @@ pub enum Error {
     /// The objects that a restore needs belong to different histories.
     #[error("{}", .0.text())]
     Forked(Box<crate::Fork>),
+    /// A restore needs the operator's choice. It has written nothing.
+    #[error("{0}")]
+    Doubt(crate::RestoreDoubt),
     /// Data is damaged.
     #[error("{0}")]
     Damaged(String),

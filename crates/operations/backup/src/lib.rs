@@ -15,6 +15,7 @@
 //!   watch over all keys for deltas, the `Snapshot` call for full backups → `Target`, a folder or a bucket.
 //!   `backup::restore` builds a database from a full backup and deltas; `decide::later` says which keys the later
 //!   changes take out or carry forward; `snapshots::NewMember` makes the directory, and `Restored::check` opens it.
+//!   `decide::jump` gives every new cluster its first revision. A loss that a restore can see is a `RestoreDoubt`.
 //! - **the past**: `backup::past` walks over the full backup and the deltas of a moment, and keeps the wanted keys.
 //!   `backup::history` scans full backups and deltas for the versions of some keys, and builds nothing.
 //! - **undo**: `backup::undo` compares such a state, or one from the cluster's own history, with the cluster, lists the
@@ -66,6 +67,7 @@ pub use decide::{
     coverage::{Coverage, Expected, Gap, MemberAnswer, Range, Summary, Verdict},
     delta::{HashRecord, Moments, Record, Row, Rows, read as read_delta},
     fork::Fork,
+    jump::raised_revision,
     later::Fate,
     names::Lineage,
     obstacle::{Cause, Obstacle},
@@ -77,7 +79,10 @@ pub use error::{Error, Result};
 pub use inspect::{Depth, Inspection, Inspector};
 pub use location::{Access, Doubt, Packing, Target};
 pub use published::{publish, published};
-pub use restore::{Amendment, Restore, Restored, Until, restore};
+pub use restore::{
+    Amendment, Restore, RestoreDoubt, Restored, SnapshotRestore, Until, UsersChoice, restore,
+    restore_snapshot,
+};
 pub use run::{Event, MemberDatabase, Report, Settings, locations, now, run};
 pub use source::now as clock;
 pub use spill::{Spill, Spilled};

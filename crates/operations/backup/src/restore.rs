@@ -3,20 +3,26 @@
 mod amend;
 mod build;
 mod check;
+mod doubt;
 pub(crate) mod fit;
 mod later;
 mod plan;
 pub(crate) mod rows;
+mod snapshot;
 #[cfg(test)]
 mod tests;
+mod unpack;
 mod users;
 pub(crate) mod view;
 
-use std::path::{Path, PathBuf};
+use bolt::Db;
+use snapshots::{LocalFile, NewMember, StagingDir, ledger::Contents};
 
-use snapshots::{LocalFile, NewMember, ledger::Contents};
-
-pub use self::amend::Amendment;
+pub use self::{
+    amend::Amendment,
+    doubt::RestoreDoubt,
+    snapshot::{SnapshotRestore, restore_snapshot},
+};
 use self::{build::Built, fit::OldRevisions, plan::Chosen};
 use crate::{
     Coverage, HashRecord, Lineage, Plan, Replaced, Time,
@@ -26,7 +32,7 @@ use crate::{
     location::Target,
 };
 
-pub(crate) use self::plan::RAISED_BY;
+pub(crate) use crate::decide::jump::RAISED_BY;
 
 /// The state to restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,6 +44,15 @@ pub enum Until {
     Time(Time),
     /// The state at a revision.
     Revision(i64),
+}
+
+/// Which users, roles and permissions to restore, if they were changed after the restored state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UsersChoice {
+    /// Those of the backup's newest state.
+    Newest,
+    /// Those of the restored state.
+    Old,
 }
 
 /// The settings of a restore.
@@ -54,6 +69,10 @@ pub struct Restore {
     pub keep_revisions: bool,
     /// Restores the state as it was, without an [`Amendment`]. `keep_revisions` implies it.
     pub exact: bool,
+    /// Without a choice, later changes of users are a [`RestoreDoubt`].
+    pub users: Option<UsersChoice>,
+    /// Goes on although the backup has lost changes.
+    pub accept_loss: bool,
     /// The plan that was printed when the first member was restored, or `new` for a new plan.
     pub plan: Option<String>,
     /// The member to create. If its cluster token is empty, a unique one is generated.
@@ -76,8 +95,6 @@ pub struct Restored {
     pub leased: u64,
     /// How the keys differ from those of the moment; `None` if the later changes were not looked at.
     pub amendment: Option<Amendment>,
-    /// Whether the backup knows of later changes of users, roles or permissions.
-    pub has_later_users: bool,
     /// The cluster from which that of the restored state has taken the location, if it may still exist.
     pub replaced: Option<Replaced>,
     /// The revision of the new cluster when it starts.
@@ -98,43 +115,25 @@ pub struct Restored {
     contents: Contents,
 }
 
-/// Name of the directory with the files of a running restore. If the restore is interrupted, the next one removes them.
-const STAGING_DIR: &str = "backup.restore.tmp";
-/// Name of the database file in that directory.
+/// Name of the database file in the staging directory.
 const DATABASE: &str = "db";
 
 /// Creates the data directory for a member of a new cluster. It only reads the backup. `report` receives lines to print.
 ///
 /// # Errors
-/// `Misused`, `Missing`, `Target` and `Damaged`.
+/// `Doubt`, `Misused`, `Missing`, `Target`, `File` and `Damaged`.
 pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
-    let misused = |failure: snapshots::Failure| Error::Misused(failure.text);
-    let data_dir =
-        std::path::absolute(&restore.member.data_dir).map_err(file(Path::new(&restore.member.data_dir)))?;
-    let staging = StagingDir::new(&data_dir)?;
-    restore.member.check().map_err(misused)?;
-    let database = restore.member.file(staging.0.join(DATABASE));
+    let staging = stage(&restore.member)?;
+    let database = restore.member.file(staging.path().join(DATABASE));
     let warn = |text: &str| report(&format!("Warning: {text}"));
     let (mut chosen, (built, replaced)) = gather(restore, &warn, |archive, chosen| {
         let replaced = archive.catalogue.replaced_by(chosen.choice.full.name.lineage);
-        Ok((build(archive, chosen, &database, report)?, replaced))
+        Ok((build(restore, archive, chosen, &database, report)?, replaced))
     })?;
     let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };
     let fitted = fit::fit(built.staged, built.settled, old, built.quota, report)?;
-    let plan_id = chosen.finish(restore, built.users_time, built.amendment.as_ref());
-    let raised_by = match chosen.plan.raised_to {
-        None => 0,
-        Some(to) => {
-            to.checked_sub(fitted.last_row).and_then(|by| u64::try_from(by).ok()).ok_or_else(|| {
-                Error::Damaged(format!(
-                    "the plan raises revisions to {to}, but they are already at {}",
-                    fitted.last_row
-                ))
-            })?
-        }
-    };
-    let member = NewMember { initial_cluster_token: chosen.plan.token.clone(), ..restore.member.clone() };
-    member.start_from_open(&fitted.file, Some(fitted.db), raised_by).map_err(misused)?;
+    let plan_id = chosen.finish(restore, built.users, built.amendment.as_ref());
+    place(&restore.member, &chosen.plan, &fitted.file, fitted.db)?;
     Ok(Restored {
         begins: chosen.plan.raised_to.unwrap_or(chosen.choice.revision),
         plan: chosen.plan,
@@ -143,7 +142,6 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
         contents: built.contents,
         leased: built.leased,
         amendment: built.amendment,
-        has_later_users: built.has_later_users,
         replaced,
         time: chosen.time,
         until: chosen.time.or(built.time),
@@ -154,21 +152,56 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     })
 }
 
+/// The directory in which the database is built.
+fn stage(member: &NewMember) -> Result<StagingDir> {
+    member.check().map_err(|failure| Error::Misused(failure.text))?;
+    member.stage().map_err(unwritten(member))
+}
+
+/// Makes the directory of a member of the plan's cluster.
+fn place(member: &NewMember, plan: &Plan, database: &LocalFile, db: Db) -> Result<()> {
+    let member = NewMember { initial_cluster_token: plan.token.clone(), ..member.clone() };
+    member.start_from(database, Some(db), plan.raised_to).map_err(unwritten(&member))
+}
+
+fn unwritten(member: &NewMember) -> impl Fn(snapshots::Failure) -> Error {
+    |failure| file(member.data_dir.as_ref())(std::io::Error::other(failure.text))
+}
+
 impl Restore {
+    /// Refuses a loss, unless it was accepted. With a plan, the first member has accepted it.
+    fn allow(&self, doubt: RestoreDoubt, warn: &dyn Fn(&str)) -> Result<()> {
+        if !self.accept_loss && plan::given(self.plan.as_deref()).is_none() {
+            return Err(Error::Doubt(doubt));
+        }
+        warn(&doubt.to_string());
+        Ok(())
+    }
+
     /// The settings for the keys of a moment as they were, without a member.
     fn of_moment(target: Target, until: Until, lineage: Option<String>) -> Restore {
         let member = NewMember::default();
-        Restore { target, until, lineage, keep_revisions: true, exact: true, plan: None, member }
+        Restore {
+            target,
+            until,
+            lineage,
+            keep_revisions: true,
+            exact: true,
+            users: None,
+            accept_loss: true,
+            plan: None,
+            member,
+        }
     }
 }
 
 /// Builds the database of the newest state in `staging`, and returns it with its revision.
 #[cfg(test)]
-pub(crate) fn newest(target: Target, staging: &Path) -> Result<(fit::Staged, i64)> {
+pub(crate) fn newest(target: Target, staging: &std::path::Path) -> Result<(fit::Staged, i64)> {
     let database = LocalFile::scratch(staging.join(DATABASE)).map_err(file(staging))?;
     let restore = Restore::of_moment(target, Until::Newest, None);
     let (chosen, built) =
-        gather(&restore, &|_| {}, |archive, chosen| build(archive, chosen, &database, &|_| {}))?;
+        gather(&restore, &|_| {}, |archive, chosen| build(&restore, archive, chosen, &database, &|_| {}))?;
     Ok((built.staged, chosen.plan.revision))
 }
 
@@ -242,10 +275,14 @@ fn announce(restore: &Restore, archive: &Archive, choice: &Choice, warn: &dyn Fn
     let Choice { full, revision, .. } = choice;
     // The chosen objects may all be of one history, but not of the one that the operator wants.
     archive.check_unforked(full.name.lineage, *revision)?;
-    if restore.until == Until::Newest && restore.lineage.is_none() {
-        for gap in Coverage::gaps_of(&archive.catalogue).iter().filter(|gap| gap.is_lost && gap.is_last) {
-            warn(&format!("the backup has later changes, which cannot be restored; {}", gap.text()));
+    if restore.until == Until::Newest {
+        let mut own = archive.catalogue.clone();
+        own.lineages.retain(|history| restore.lineage.is_none() || history.lineage == full.name.lineage);
+        for gap in Coverage::gaps_of(&own).iter().filter(|gap| gap.is_lost && gap.is_last) {
+            restore.allow(RestoreDoubt::LostChanges(gap.text()), warn)?;
         }
+    }
+    if restore.until == Until::Newest && restore.lineage.is_none() {
         let catalogue = &archive.catalogue;
         if !catalogue.foreign.is_empty() || catalogue.damaged.contains_key(&Name::Owner) {
             warn(&format!(
@@ -257,7 +294,13 @@ fn announce(restore: &Restore, archive: &Archive, choice: &Choice, warn: &dyn Fn
     Ok(())
 }
 
-fn build(archive: &Archive, chosen: &Chosen, database: &LocalFile, report: &dyn Fn(&str)) -> Result<Built> {
+fn build(
+    restore: &Restore,
+    archive: &Archive,
+    chosen: &Chosen,
+    database: &LocalFile,
+    report: &dyn Fn(&str),
+) -> Result<Built> {
     let Choice { full, revision, .. } = &chosen.choice;
     report(&format!(
         "restoring revision {revision}, from the full backup at {} and the changes after it",
@@ -265,34 +308,10 @@ fn build(archive: &Archive, chosen: &Chosen, database: &LocalFile, report: &dyn 
     ));
     let staging = database.path.parent().unwrap_or(&database.path);
     std::fs::create_dir_all(staging).map_err(file(staging))?;
-    let mut built = build::build(archive, chosen, database, report)?;
+    let mut built = build::build(restore, archive, chosen, database, report)?;
     let state = archive.catalogue.history(full.name.lineage).and_then(|history| history.state);
     let recorded = state.filter(|state| state.revision == *revision).map(|state| state.time);
     let taken = (full.revision() == *revision && !full.seal.without_quorum).then(|| full.time());
     built.time = built.time.max(recorded).max(taken);
     Ok(built)
-}
-
-/// A temporary directory on the same file system as the data directory, so that the finished database can be moved.
-struct StagingDir(PathBuf);
-
-impl StagingDir {
-    fn new(data_dir: &Path) -> Result<StagingDir> {
-        let path = if data_dir.exists() {
-            data_dir.join(STAGING_DIR)
-        } else {
-            data_dir.with_added_extension(STAGING_DIR)
-        };
-        match std::fs::remove_dir_all(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(file(&path)(error)),
-            _ => Ok(StagingDir(path)),
-        }
-    }
-}
-
-impl Drop for StagingDir {
-    fn drop(&mut self) {
-        // If this fails, the next restore removes the directory.
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
 }

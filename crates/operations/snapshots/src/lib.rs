@@ -16,9 +16,13 @@ pub mod logs;
 pub mod progress;
 pub mod restore;
 pub mod small_state;
+mod staging;
+mod uses;
 pub mod walk;
 
 pub use failure::{Code, Failure};
 pub use keys::Key;
 pub use local::{LocalFile, Stream};
 pub use restore::NewMember;
+pub use staging::StagingDir;
+pub use uses::Uses;

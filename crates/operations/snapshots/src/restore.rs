@@ -25,6 +25,7 @@ use crate::{
     kind, ledger,
     local::LocalFile,
     logs::Log,
+    uses::Uses,
     walk::{self, Digest},
 };
 
@@ -87,7 +88,7 @@ impl Restore {
         let disk =
             keys::disk(key.map(|source| keys::generate(self.data_dir().as_ref(), source)).transpose()?);
         let checked = self.check_snapshot(&snapshot)?;
-        let claims = checked.claims;
+        let (claims, uses) = (checked.claims, checked.uses);
         if checked.has_torn_meta {
             log.warn("one of the database's two meta pages is invalid; restoring the state of the other, which may lack the last commit", &[]);
         }
@@ -98,7 +99,7 @@ impl Restore {
                 &[("leased-keys", claims.into())],
             );
         }
-        if self.initial_cluster.contains("https://") {
+        if uses.revocations {
             // The restored cluster has no address yet.
             let sync = advice::mainstay!("cert sync").render(&advice::Cluster::default());
             log.warn(&format!("certificates that were revoked after this snapshot may work again; once the cluster runs, run `{sync}`"),
@@ -152,8 +153,15 @@ impl Restore {
     /// Fails if a directory to be created is in use.
     pub fn check_targets(&self) -> Result<(), Failure> {
         let data_dir = self.data_dir();
+        let leftovers = place::leftovers(self)?;
+        let is_leftover = |path: &Path| {
+            place::absolute(&join(&path.to_string_lossy(), ""))
+                .is_ok_and(|path| leftovers.iter().any(|dir| path.starts_with(dir)))
+        };
         let is_left = |entry: io::Result<fs::DirEntry>| {
-            entry.is_ok_and(|entry| entry.file_name().to_string_lossy().contains(place::UNFINISHED))
+            entry.is_ok_and(|entry| {
+                entry.file_name().to_string_lossy().contains(place::UNFINISHED) || is_leftover(&entry.path())
+            })
         };
         let is_empty = || fs::read_dir(&data_dir).is_ok_and(|mut entries| entries.all(is_left));
         if Path::new(&data_dir).exists() && !is_empty() {
@@ -161,7 +169,7 @@ impl Restore {
             return Err(Failure::new(format!("data-dir {shown} not empty or could not be read")));
         }
         let wal_dir = self.wal_dir();
-        if Path::new(&wal_dir).exists() {
+        if Path::new(&wal_dir).exists() && !is_leftover(wal_dir.as_ref()) {
             return Err(Failure::new(format!("wal-dir {} exists", quote_bytes(wal_dir.as_bytes()))));
         }
         Ok(())
@@ -177,6 +185,11 @@ impl Restore {
         }
         let digest = if self.skip_hash_check { Digest::Skipped } else { Digest::Required };
         let mut rows = ledger::Builder::default();
+        let mut uses = Uses::default();
+        let mut visit = |row: &walk::Row<'_>| {
+            rows.add(row);
+            uses.add(row.pair.key);
+        };
         let mut sum = 0;
         let mut add = |piece: &[u8]| {
             sum = crc32c::crc32c_append(sum, piece);
@@ -184,10 +197,10 @@ impl Restore {
         };
         let is_clear = snapshot.is_clear();
         let intact = if is_clear {
-            walk::check(snapshot, digest, Some(&mut add), &mut |row| rows.add(row))?
+            walk::check(snapshot, digest, Some(&mut add), &mut visit)?
         } else {
             // What is copied is an image of the pages in use, not the file.
-            let intact = walk::check(snapshot, digest, None, &mut |row| rows.add(row))?;
+            let intact = walk::check(snapshot, digest, None, &mut visit)?;
             file.read_db(0, add).map_err(|error| Failure::new(golang::path_error("read", path, &error)))?;
             intact
         };
@@ -195,7 +208,7 @@ impl Restore {
         let layout = is_clear.then_some(intact.layout);
         let is_claim = |pair: &mvcc::KeyValue<'_>| Class::of(pair.key, true) == Class::Claim;
         let claims = if rows.has_leases() { rows.finish().leased().filter(is_claim).count() } else { 0 };
-        Ok(Checked { file: snapshot.clone(), sum, layout, claims, has_torn_meta })
+        Ok(Checked { file: snapshot.clone(), sum, layout, claims, uses, has_torn_meta })
     }
 }
 
@@ -208,5 +221,6 @@ pub struct Checked {
     layout: Option<bolt::Layout>,
     /// The number of users' keys that have a lease.
     claims: usize,
+    uses: Uses,
     has_torn_meta: bool,
 }

@@ -50,6 +50,13 @@ impl Failed {
         Failed { code: MISUSED, ..Failed::new(what) }
     }
 
+    /// The refusal of a command that can see a loss, and has changed nothing. Each choice is a purpose and its command.
+    pub(crate) fn in_doubt<'a>(what: &str, choices: impl IntoIterator<Item = (&'a str, String)>) -> Failed {
+        let lines: Vec<String> =
+            choices.into_iter().map(|(purpose, command)| format!("{purpose}:\n         {command}")).collect();
+        Failed::new(format!("not done: {what}")).next(lines.join("\n       "))
+    }
+
     /// An error without text, because everything was already printed.
     pub(crate) fn quietly(code: u8) -> Failed {
         Failed { code, ..Failed::new("") }

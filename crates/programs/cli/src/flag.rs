@@ -124,6 +124,7 @@ pub(crate) const TIMEOUT: Period = Period("timeout");
 pub(crate) const TO: Text = Text("to");
 pub(crate) const TTL_TEXT: Text = Text("ttl");
 pub(crate) const USER: Text = Text("user");
+pub(crate) const USERS: Text = Text("users");
 pub(crate) const VALUE_SIZE: Size = Size("value-size");
 pub(crate) const VOTER: Bool = Bool("voter");
 pub(crate) const WAIT: Bool = Bool("wait");

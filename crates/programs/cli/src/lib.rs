@@ -149,10 +149,14 @@ pub fn run(words: &[String]) -> ExitCode {
     secrets::check(&call.path, &call.flags);
     secrets::show_keys(&call.path, &call.flags, &call.args);
     let run = call.run;
+    let goes_back = call.path.first().copied().filter(|name| ["restore", "undo"].contains(name));
     let context = match Context::new(call, variables()) {
         Ok(context) => context,
         Err(failed) => return end(Err(failed)),
     };
+    if let Some(Err(failed)) = goes_back.map(|name| time::check_one_meaning(&context, name)) {
+        return end(Err(failed));
+    }
     let again = context.again();
     let done = event_loop().and_then(|runtime| {
         let done = runtime.block_on(async {

@@ -1,9 +1,13 @@
 //! Times as people type them. `jiff` reads periods, and `parse_datetime` the dates of GNU's `date`.
 
 use backup::Time;
-use jiff::{Span, Timestamp, ZonedDateTime, tz::TimeZone};
+use jiff::{
+    Span, Timestamp, ZonedDateTime,
+    tz::{Offset, TimeZone},
+};
 
 use crate::{
+    context::Context,
     fail::{Done, Failed},
     flag, output,
 };
@@ -55,6 +59,59 @@ pub(crate) fn check_quoted(words: &[String]) -> Done {
     Ok(())
 }
 
+/// Refuses a time that can mean two, for a command `name` that takes data back to it.
+pub(crate) fn check_one_meaning(context: &Context, name: &str) -> Done {
+    let zone = TimeZone::system();
+    for flag in [flag::AT, flag::BEFORE] {
+        let text = context.flags.optional(flag).unwrap_or_default();
+        let times = meanings(text, backup::clock(), &zone);
+        if times.len() > 1 {
+            let names: Vec<String> = times.iter().map(|time| format!("for {}", echo(*time, &zone))).collect();
+            let commands = times.iter().map(|time| context.retyped(name, &[(flag.0, &exact(*time))]));
+            let what = format!("{text:?} names no time zone, and can mean more than one time");
+            let failed = Failed::in_doubt(&what, names.iter().map(String::as_str).zip(commands));
+            return Err(Failed { code: crate::fail::MISUSED, ..failed });
+        }
+    }
+    Ok(())
+}
+
+/// A spelling that means this time everywhere, and later on.
+pub(crate) fn exact(time: Time) -> String {
+    in_zone(time, &TimeZone::UTC).map_or_else(|| time.to_string(), |time| time.timestamp().to_string())
+}
+
+/// The times that a text can mean, in ascending order. A date with a year is read as UTC, but `date` prints it in the local
+/// zone. And when clocks go back, a local time occurs twice.
+fn meanings(text: &str, now: Time, zone: &TimeZone) -> Vec<Time> {
+    let text = text.trim();
+    // A text has no zone if its reading depends on the reader's.
+    let readings = [0, 1].map(|seconds| {
+        let fixed = TimeZone::fixed(Offset::from_seconds(seconds).ok()?);
+        date_in(text, in_zone(now, &fixed)?, &fixed)
+    });
+    let is_period =
+        text.bytes().all(|byte| byte.is_ascii_digit()) || text.parse::<Span>().is_ok() && !text.contains(':');
+    let ([Some(in_utc), Some(beside)], false) = (readings, is_period) else { return Vec::new() };
+    if in_utc == beside {
+        return Vec::new();
+    }
+    let to_time = |moment: Timestamp| moment.as_millisecond().try_into().ok().map(Time);
+    let (read, clock) = if has_year(text) {
+        (to_time(in_utc), Some(TimeZone::UTC.to_datetime(in_utc)))
+    } else {
+        let read = parse(text, now, zone).ok();
+        (read, read.and_then(|time| in_zone(time, zone)).map(|local| local.datetime()))
+    };
+    let local = clock.into_iter().flat_map(|clock| {
+        let ambiguous = zone.to_ambiguous_timestamp(clock);
+        [ambiguous.earlier(), ambiguous.later()]
+    });
+    let all: std::collections::BTreeSet<Time> =
+        local.filter_map(|moment| to_time(moment.ok()?)).chain(read).collect();
+    all.into_iter().collect()
+}
+
 fn in_zone(time: Time, zone: &TimeZone) -> Option<ZonedDateTime> {
     Some(Timestamp::from_millisecond(time.0.try_into().ok()?).ok()?.to_zoned_datetime(zone.clone()))
 }
@@ -98,6 +155,21 @@ fn parse(text: &str, now: Time, zone: &TimeZone) -> Result<Time, String> {
 }
 
 fn date(text: &str, here: ZonedDateTime) -> Option<Timestamp> {
+    // Without a zone, a date with a year is in UTC, however it is spelled.
+    let zone = if has_year(text) { TimeZone::UTC } else { here.time_zone().clone() };
+    date_in(text, here, &zone)
+}
+
+fn has_year(text: &str) -> bool {
+    let is_year = |word: &str| {
+        word.get(..4).is_some_and(|year| year.bytes().all(|byte| byte.is_ascii_digit()) && year >= "1970")
+            && (word.len() == 4 || word[4..].starts_with('-'))
+    };
+    text.split([' ', ',']).any(is_year) && !text.ends_with("ago")
+}
+
+/// A date that names no zone is in `zone`.
+fn date_in(text: &str, here: ZonedDateTime, zone: &TimeZone) -> Option<Timestamp> {
     let (own_zone, offset) = (here.strftime("%Z").to_string(), here.strftime("%z").to_string());
     let mut words = Vec::new();
     for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
@@ -112,13 +184,7 @@ fn date(text: &str, here: ZonedDateTime) -> Option<Timestamp> {
     let text = Some(words.join(" ")).filter(|text| {
         *text != offset && text.contains(char::is_alphanumeric) && !text.contains(['/', '('])
     })?;
-    // Without a zone, a date with a year is in UTC, however it is spelled.
-    let is_year = |word: &&str| {
-        word.get(..4).is_some_and(|year| year.bytes().all(|byte| byte.is_ascii_digit()) && year >= "1970")
-            && (word.len() == 4 || word[4..].starts_with('-'))
-    };
-    let has_year = words.iter().any(is_year) && !text.ends_with("ago");
-    let here = if has_year { here.timestamp().to_zoned_datetime(TimeZone::UTC) } else { here };
+    let here = here.timestamp().to_zoned_datetime(zone.clone());
     Some(parse_datetime::parse_datetime_at_date(here, text).ok()?.into_zoned()?.timestamp())
 }
 
@@ -217,6 +283,44 @@ mod tests {
             "99999999999 years ago",
         ] {
             assert!(at_noon_in(BERLIN, text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_date_without_a_zone_can_mean_two_times() {
+        let now = Time::parse("2026-10-26T12:00:00Z", Time(0)).unwrap();
+        let all = |zone, text| {
+            Vec::from_iter(meanings(text, now, &TimeZone::posix(zone).unwrap()).into_iter().map(exact))
+        };
+        for text in ["2026-10-26 09:48", "2026-10-26T09:48:00", "26 Oct 2026 09:48", "2026-10-26 9:48 am"] {
+            assert_eq!(all(BERLIN, text), ["2026-10-26T08:48:00Z", "2026-10-26T09:48:00Z"], "{text}");
+            assert_eq!(all("UTC0", text).len(), 1, "{text}");
+        }
+        assert_eq!(
+            all(BERLIN, "2026-10-26 12:50:00.5"),
+            ["2026-10-26T11:50:00.5Z", "2026-10-26T12:50:00.5Z"]
+        );
+        assert_eq!(all(BERLIN, "2026-10-26"), ["2026-10-25T23:00:00Z", "2026-10-26T00:00:00Z"]);
+        assert_eq!(all(BERLIN, "yesterday 02:30"), ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z"]);
+        for text in [
+            "",
+            "2026",
+            "0230",
+            "2h",
+            "1 week ago",
+            "now",
+            "today",
+            "09:48",
+            "yesterday 14:00",
+            "@1792890000",
+            "1792890000",
+            "2026-10-25T01:30:00Z",
+            "2026-10-25 02:30+01:00",
+            "2026-10-26 09:48:00 UTC",
+            "Sun Oct 25 02:30:00 CET 2026",
+            "35 hours ago",
+        ] {
+            assert!(all(BERLIN, text).len() < 2, "{text}");
         }
     }
 

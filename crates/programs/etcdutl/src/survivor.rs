@@ -14,7 +14,7 @@ mod salvage;
 use std::{path::Path, sync::Arc};
 
 use serde::{Deserialize, Serialize};
-use snapshots::{Failure, Key};
+use snapshots::{Failure, Key, Uses};
 
 use self::files::{Files, replay};
 
@@ -42,7 +42,7 @@ pub struct Survivor {
     pub members: Vec<Peer>,
     /// For each term in the log, in order: the term and the index of its last entry.
     pub terms: Vec<(u64, u64)>,
-    /// Highest index that is certain to be committed. `--force-new-cluster` keeps the log up to here.
+    /// Highest index that is certain to be committed. etcd's `--force-new-cluster` keeps the log up to here.
     pub committed: u64,
     /// The revision of the keys after the whole log has been applied.
     pub revision: i64,
@@ -73,6 +73,9 @@ pub struct Survivor {
     /// What its data says about backups.
     #[serde(default)]
     pub backups: Backups,
+    /// What its keys say about its clients.
+    #[serde(default)]
+    pub uses: Uses,
 }
 
 /// What is needed to compare a survivor with a backup.

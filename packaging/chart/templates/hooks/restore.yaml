@@ -41,9 +41,13 @@ spec:
             - --initial-cluster={{ $first }}={{ include "mainstay.peerScheme" . }}://{{ $first }}.{{ include "mainstay.domain" . }}:2380
             {{- with $restore.at }}
             - {{ printf "--at=%s" . | quote }}
+            - --users={{ $restore.users | default ($restore.exact | default false | ternary "old" "newest") }}
             {{- end }}
             {{- if $restore.exact }}
             - --exact
+            {{- end }}
+            {{- if $restore.acceptLoss }}
+            - --accept-loss
             {{- end }}
             {{- if or (.Values.backup).instanceCredentials (eq (toString (get (.Values.env | default dict) "ETCD_BACKUP_INSTANCE_CREDENTIALS")) "true") }}
             - --instance-credentials

@@ -199,13 +199,16 @@ func (b *bench) checkRestores(t *testing.T, name string, h *harmed, said report)
 	}
 	newest := said.Ranges[len(said.Ranges)-1]
 	revision, from, stderr := b.restore(t)
+	if strings.Contains(stderr, "--accept-loss") {
+		revision, from, stderr = b.restore(t, "--accept-loss")
+	} else if revision != 0 && said.Verdict == "incomplete" {
+		t.Fatalf("%s: an incomplete backup was restored without a choice: %s", name, stderr)
+	}
 	if revision == 0 {
 		// After finding damage, `restore` does not fall back to an older state automatically, but suggests one.
 		for tries := 0; revision == 0 && advice.MatchString(stderr) && tries < 5; tries++ {
 			revision, from, stderr = b.restore(t, strings.Fields(advice.FindStringSubmatch(stderr)[1])...)
 		}
-	} else if said.Verdict == "incomplete" && !strings.Contains(stderr, "Warning") {
-		t.Fatalf("%s: an incomplete backup was restored without a warning: %s", name, stderr)
 	}
 	if revision != newest.Last || from == nil {
 		t.Fatalf("%s: %+v is offered, and revision %d was restored, with the data of %v: %s", name, newest, revision, from != nil, stderr)
@@ -229,6 +232,9 @@ func (b *bench) restore(t *testing.T, args ...string) (int64, *sample, string) {
 	t.Helper()
 	dir := filepath.Join(b.dir, "restored")
 	defer os.RemoveAll(dir)
+	if slices.Contains(args, "--revision") {
+		args = append(args, "--users=old", "--accept-loss")
+	}
 	args = append([]string{"restore", "--from", b.target, "--key-file", b.key, "--keep-revisions", "--data-dir", dir, "-o", "json"}, args...)
 	stdout, stderr, err := try(t, args...)
 	if err != nil {

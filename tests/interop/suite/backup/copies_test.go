@@ -260,25 +260,28 @@ func TestCompactKeepsWhatTheBackupLacks(t *testing.T) {
 	h.run("compact", "--yes", "--accept-loss")
 }
 
-// TestCompactNamesASeparateBackup compacts after a writer that is no member has stopped.
-func TestCompactNamesASeparateBackup(t *testing.T) {
+// TestCompactBesideASeparateBackup compacts while a writer that is no member runs, and after it has stopped.
+func TestCompactBesideASeparateBackup(t *testing.T) {
 	t.Parallel()
-	server, target := harness.Start(t, harness.MustTarget(t), harness.Options{}), t.TempDir()
-	c := server.Client(t)
-	isNamed := func() bool {
-		out, err := exec.CommandContext(t.Context(), harness.MustTarget(t).Path, "compact", "--dry-run", "--endpoints", server.Addr).CombinedOutput()
-		must(t, err)
-		return strings.Contains(string(out), "Not checked: whether the backup in file://"+target)
-	}
-	put(t, c, "k", "v")
-	if isNamed() {
-		t.Fatal("a backup is named before it exists")
-	}
+	server, target := harness.Start(t, harness.MustTarget(t), harness.Options{}), filepath.Join(t.TempDir(), "backup")
+	c, compact := server.Client(t), []string{"compact", "--yes", "--endpoints", server.Addr}
 	writer := start(t, server.Addr, target)
 	putAndWait(t, c, target, "first")
-	eventually(t, "the name of the backup", isNamed)
+	remembered(t, server, "location")
+	put(t, c, "k", "unstored")
+	mainstay(t, compact...)
 	writer.end(syscall.SIGTERM)
-	if !isNamed() {
-		t.Error("the backup is forgotten when its writer stops")
-	}
+
+	put(t, c, "k", "lacking")
+	revision := strconv.FormatInt(newest(t, c), 10)
+	put(t, c, "k", "last")
+	denied(t, compact, "the backup lacks stays", "compact --accept-loss")
+	equal(t, mainstay(t, "get", "k", "--rev", revision, "--endpoints", server.Addr), "lacking\n")
+	must(t, os.Rename(target, target+".away"))
+	mustSay(t, "Not checked: whether the backup in file://"+target, append(compact, "--dry-run")...)
+	must(t, os.Rename(target+".away", target))
+	put(t, c, "k", "later")
+	mainstay(t, append(compact, "--accept-loss")...)
+	// The gap is there, and is not asked for again.
+	mainstay(t, compact...)
 }

@@ -165,7 +165,7 @@ func TestSmallRecords(t *testing.T) {
 	const two = "a=http://127.0.0.1:1,b=http://127.0.0.1:2"
 	for revision, right := range map[int64]string{none: "", some: "leaver", last: "root"} {
 		a, b := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
-		first := restore(t, "--from", target, "--revision", fmt.Sprint(revision), "--data-dir", a, "--name", "a", "--initial-cluster", two)
+		first := restore(t, "--from", target, "--revision", fmt.Sprint(revision), "--users", "old", "--data-dir", a, "--name", "a", "--initial-cluster", two)
 		restore(t, "--from", target, "--plan", first.Plan, "--data-dir", b, "--name", "b", "--initial-cluster", two)
 		for _, dir := range []string{a, b} {
 			equal(t, strings.TrimSpace(mainstay(t, "bbolt", "keys", filepath.Join(dir, "member", "snap", "db"), "authUsers")), right)

@@ -75,24 +75,6 @@ func TestUsersRolledBack(t *testing.T) {
 	equal(t, rolesIn(t, restoredAlone(t, target)), "app")
 }
 
-// TestLaterUsers restores a moment before a change of users.
-func TestLaterUsers(t *testing.T) {
-	t.Parallel()
-	target := t.TempDir()
-	member := backedUp(t, target, harness.Options{})
-	reached(t, target, 1)
-	moment := putAndWait(t, member.Client(t), target, "before")
-	putAndWait(t, member.Client(t), target, "between")
-	putAndWait(t, member.Client(t), target, "between")
-	role(t, member, "add", "later")
-	must(t, member.Stop())
-	const warning = "users, roles or permissions were changed later"
-	mustSay(t, warning, "restore", "--from", target, "--data-dir", filepath.Join(t.TempDir(), "d"), "--revision", fmt.Sprint(moment))
-	if _, stderr, err := try(t, "restore", "--from", target, "--data-dir", filepath.Join(t.TempDir(), "d")); err != nil || strings.Contains(stderr, warning) {
-		t.Errorf("the newest state: %v, %s", err, stderr)
-	}
-}
-
 func TestPruneKeepsWhatTheWriterPromised(t *testing.T) {
 	t.Parallel()
 	target := t.TempDir()
@@ -152,6 +134,14 @@ func TestSurvivorBehindTheBackup(t *testing.T) {
 	last := spans(t, target)
 	mustSay(t, "is newer than", "recover", "plan", members[0].DataDir)
 	mustSay(t, fmt.Sprintf(" to %d, until", last[len(last)-1].Last), "recover", "plan", members[0].DataDir)
+	state := parse[struct{ State string }](t, mainstay(t, "recover", "plan", members[0].DataDir, "-o", "jsonl")).State
+	choices := refusal(t, "is newer than", "recover", "apply", members[0].DataDir, "--state", state, "-o", "json")
+	t.Cleanup(func() { _ = os.RemoveAll(members[0].DataDir + ".restored") })
+	equal(t, strings.Contains(mainstay(t, choices[0]...), fmt.Sprint("revision ", last[len(last)-1].Last)), true)
+	copied := t.TempDir()
+	copyInto(t, members[0].DataDir, copied)
+	mainstay(t, choices[1]...)
+	members[0].DataDir = copied
 	must(t, os.RemoveAll(target))
 	mustSay(t, "Not checked: whether a backup is newer", "recover", "plan", members[0].DataDir)
 }

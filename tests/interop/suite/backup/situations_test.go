@@ -304,20 +304,19 @@ func TestQuota(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mustSay(t, "has accepted a write, with the cluster's quota", "backup", "drill", "--from", target)
+	mustSay(t, "has accepted a write, with the cluster's quota", "backup", "drill", "--from", target, "--endpoints", member.Addr)
 	sameKeys(t, restoredKeys(t, flags, "--from", target), "k")
 	sameKeys(t, restoredKeys(t, flags, "--from", target, "--keep-revisions"), "k")
 
-	// As if the data itself filled the quota.
-	seal := glob(t, target, "*", "full-*.json")[0]
-	text, err := os.ReadFile(seal)
-	if err == nil {
-		err = os.WriteFile(seal, []byte(strings.Replace(string(text), "8388608", "8192", 1)), 0o600)
+	// The last full backup has recorded the first quota.
+	withQuota := func(bytes int) []string {
+		must(t, member.Stop())
+		member = harness.Start(t, harness.MustTarget(t), harness.Options{DataDir: member.DataDir, Args: []string{fmt.Sprint("--quota-backend-bytes=", bytes)}})
+		return []string{"backup", "drill", "--from", target, "--endpoints", member.Addr}
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	mustSay(t, "the restored member refuses writes", "backup", "drill", "--from", target)
+	mustSay(t, "has accepted a write, with the cluster's quota of 16 MB", withQuota(16_000_000)...)
+	mustSay(t, "the restored member refuses writes", withQuota(8192)...)
+	mustSay(t, "has accepted a write, without a quota", "backup", "drill", "--from", target)
 }
 
 // TestManyLeases attaches keys to more new leases than the writer asks for at once.

@@ -166,7 +166,7 @@ func TestUsers(t *testing.T) {
 		if has, stderr := hasRole("--revision", fmt.Sprint(after)); has || strings.Contains(stderr, "Warning") {
 			t.Errorf("after the change the role exists: %v; %s", has, stderr)
 		}
-		if has, stderr := hasRole("--at", before.UTC().Format(time.RFC3339Nano)); !has {
+		if has, stderr := hasRole("--at", before.UTC().Format(time.RFC3339Nano), "--users", "old"); !has {
 			t.Errorf("before the change the role is missing: %s", stderr)
 		}
 		// As if the writer had been killed before it took the full backup.
@@ -175,7 +175,8 @@ func TestUsers(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if has, stderr := hasRole(); !has || !strings.Contains(stderr, "Warning: users, roles or permissions were changed") {
+		refusal(t, "the backup lacks this change", "restore", "--from", target, "--data-dir", filepath.Join(t.TempDir(), "data"))
+		if has, stderr := hasRole("--accept-loss"); !has || !strings.Contains(stderr, "Warning: users, roles or permissions were changed") {
 			t.Errorf("without the full backup the role exists: %v; %s", has, stderr)
 		}
 	})

@@ -208,7 +208,13 @@ func TestLoneMember(t *testing.T) {
 			if strings.HasPrefix(c.loss, "drops") {
 				says(t, plan, c.loss)
 			}
-			if said, code := l.shell(printed(plan)[0]); code != 0 {
+			said, code := l.shell(printed(plan)[0])
+			if isRefused := code != 0; isRefused != (!isWhole && strings.Contains(loss, "a recovery drops")) {
+				t.Fatalf("apply ends with %d:\n%s", code, said)
+			} else if isRefused {
+				said, code = l.shell(regexp.MustCompile(`mainstay recover apply .*--accept-loss.*`).FindString(said))
+			}
+			if code != 0 {
 				t.Fatalf("apply ends with %d:\n%s", code, said)
 			}
 			mainstay(t, append([]string{"repair", "--show-loss", l.dir}, flags...)...)
@@ -240,7 +246,7 @@ func TestLoneMemberWithNothingLeft(t *testing.T) {
 	if code != 1 {
 		t.Fatalf("a store without the snapshot's keys is offered:\n%s", said)
 	}
-	says(t, said, "db is missing", "never in the log", "etcdutl snapshot restore FILE")
+	says(t, said, "db is missing", "never in the log", "mainstay restore --from BACKUP")
 	refused(t, "something is lost", "repair", "--show-loss", l.dir)
 	restore()
 }

@@ -263,7 +263,7 @@ func (m *model) restore() {
 	}
 	first := m.machines[0]
 	m.wipe(first)
-	out := m.do(fmt.Sprintf("restore --from %s --revision %d --name db1 --data-dir db1/data --initial-cluster db1=https://%s", m.backup, m.revision, first.peer))
+	out := m.do(fmt.Sprintf("restore --from %s --revision %d --users old --name db1 --data-dir db1/data --initial-cluster db1=https://%s", m.backup, m.revision, first.peer))
 	m.check(unless(strings.Contains(out, " cert sync`"), "no warning: %s", out))
 	m.start(first)
 	for _, one := range m.machines[1:] {

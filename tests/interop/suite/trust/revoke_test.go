@@ -105,11 +105,17 @@ func TestSnapshotRestoreWarnsOfLaterRevocations(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
 	s.found()
-	s.run("etcdctl snapshot save saved.db")
-	for scheme, warns := range map[string]bool{"http": false, "https": true} {
-		url := scheme + "://" + s.address()
-		out := s.run("etcdutl snapshot restore saved.db --data-dir " + scheme + " --initial-advertise-peer-urls " + url + " --initial-cluster default=" + url)
-		s.check(unless(strings.Contains(out, "mainstay cert sync") == warns, "%s: %s", scheme, out))
+	s.run("cert user ann")
+	for _, warns := range []bool{false, true} {
+		if warns {
+			s.run("cert revoke ann")
+		}
+		s.run("etcdctl snapshot save saved.db")
+		for n, command := range []string{"etcdutl snapshot restore", "restore --from"} {
+			url := "https://" + s.address()
+			out := s.run(fmt.Sprintf("%s saved.db --data-dir %v%d --initial-advertise-peer-urls %s --initial-cluster default=%[4]s", command, warns, n, url))
+			s.check(unless(strings.Contains(out, " cert sync") == warns, "%s: %s", command, out))
+		}
 	}
 }
 

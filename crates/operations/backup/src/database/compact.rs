@@ -10,7 +10,13 @@ use crate::error::{Error, Result};
 const COMMIT_ROWS: usize = 8192;
 
 pub(crate) fn broken(error: BoltError) -> Error {
-    Error::Damaged(format!("the new database: {error}"))
+    match error {
+        // A full disk says nothing about the backup.
+        BoltError::Io { action, source } => {
+            Error::File { path: format!("the new database: {action}"), source }
+        }
+        error => Error::Damaged(format!("the new database: {error}")),
+    }
 }
 
 /// Removes the rows that a compaction up to revision `at` has [superseded](snapshots::ledger::Ledger::compact).

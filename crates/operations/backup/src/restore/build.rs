@@ -15,7 +15,7 @@ use snapshots::{
 };
 use types::{Revision, Write, bucket, bucket::meta};
 
-use super::{amend::Amendment, fit::Staged, later, plan::Chosen, rows, users};
+use super::{Restore, amend::Amendment, fit::Staged, later, plan::Chosen, rows, users};
 use crate::{
     HashRecord, Record, Time,
     archive::Archive,
@@ -45,10 +45,7 @@ pub(super) struct Built {
     pub(super) settled: i64,
     /// See [`super::Restored::compared`].
     pub(super) compared: Option<HashRecord>,
-    /// See [`Plan::users_time`](crate::Plan::users_time).
-    pub(super) users_time: Time,
-    /// See [`super::Restored::has_later_users`].
-    pub(super) has_later_users: bool,
+    pub(super) users: users::InPlan,
     /// The last known time at which the restored revision was the newest.
     pub(super) time: Option<Time>,
     /// The newest quota that the lineage records.
@@ -57,19 +54,18 @@ pub(super) struct Built {
 
 /// Builds the database in a file.
 pub(super) fn build(
+    restore: &Restore,
     archive: &Archive,
     chosen: &Chosen,
-
     to: &LocalFile,
     report: &dyn Fn(&str),
 ) -> Result<Built> {
     let choice = &chosen.choice;
-    let path = &to.path;
     let mut rows = ledger::Builder::default();
     let mut db = fetch(archive, choice, to, &mut rows)?;
     let (mut metadata, keys) = rows::add(archive, choice, &mut db, rows)?;
-    let users = users::choose(archive, choice, &mut metadata, chosen.users, report)?;
-    users::replace(archive, &choice.full, &users, &mut db, to)?;
+    let (holder, users) = users::choose(restore, archive, choice, &mut metadata, chosen.users, report)?;
+    users::replace(archive, &choice.full, &holder, &mut db, to)?;
 
     report("checking the keys");
     let extent = Extent::of(&db)?;
@@ -90,39 +86,57 @@ pub(super) fn build(
     let mut granted = std::mem::take(&mut metadata.granted);
     let look = |horizon| later::find(archive, choice, horizon, &staged, &mut granted, report);
     let amendment = chosen.horizon.map(look).transpose()?;
-    let Staged { file, mut db, keys } = staged;
     let exact = Amendment::default();
     let changes = amendment.as_ref().unwrap_or(&exact);
     chosen.check_agrees(changes)?;
-    let emptied = changes.emptied_leases(&keys);
-    let mut missing = missing_leases(&db, &keys)?;
-    missing.retain(|id| !emptied.contains(id));
-    writes.extend(leases(archive, choice, &missing, granted, report));
-    writes.extend(emptied.iter().map(|id| Write::delete(bucket::LEASE, id.to_be_bytes().to_vec())));
-    // No client sees this revision: an amended state always has its revisions raised.
-    let amended_at = choice.revision.saturating_add(1);
-    let keys = changes.write(amended_at, &mut db, keys)?;
-    let leased = keys.leased().filter(|pair| Class::of(pair.key, true) == Class::Claim).count() as u64;
-    // A compaction keeps the tombstones of its own revision.
-    let settled = if changes.is_empty() { choice.revision } else { amended_at.saturating_add(1) };
-    let broken = damaged(path);
-    for write in &writes {
-        db.apply(write).map_err(&broken)?;
-    }
-    db.commit().map_err(&broken)?;
+    let ttls = |missing: &[i64]| lease_ttls(archive, choice, missing, granted, report);
+    let (staged, settled) = settle(staged, choice.revision, changes, writes, ttls)?;
     let fulls = archive.catalogue.history(choice.full.name.lineage).map_or(&[][..], |history| &history.fulls);
     Ok(Built {
         quota: fulls.iter().rev().find_map(|full| full.seal.quota),
-        contents: keys.contents(),
-        staged: Staged { file, db, keys },
-        leased,
+        contents: staged.keys.contents(),
+        leased: claims(&staged.keys),
+        staged,
         amendment,
         settled,
         compared,
-        users_time: users.in_plan(),
-        has_later_users: users::have_changed(archive, choice, users.version()),
+        users,
         time: metadata.time,
     })
+}
+
+/// Commits the amendment of a revision, further `writes`, and the leases that keys lack. `ttls` looks those up. Also returns
+/// [`Built::settled`].
+pub(super) fn settle(
+    Staged { file, mut db, keys }: Staged,
+    revision: i64,
+    changes: &Amendment,
+    mut writes: Vec<Write>,
+    ttls: impl FnOnce(&[i64]) -> BTreeMap<i64, i64>,
+) -> Result<(Staged, i64)> {
+    let emptied = changes.emptied_leases(&keys);
+    let mut missing = missing_leases(&db, &keys)?;
+    missing.retain(|id| !emptied.contains(id));
+    let granted = ttls(&missing);
+    writes.extend(missing.iter().map(|id| {
+        let lease =
+            leasepb::Lease { id: *id, ttl: granted.get(id).copied().unwrap_or(LEASE_SECS), remaining_ttl: 0 };
+        Write::put(bucket::LEASE, id.to_be_bytes().to_vec(), lease.encode_to_vec())
+    }));
+    writes.extend(emptied.iter().map(|id| Write::delete(bucket::LEASE, id.to_be_bytes().to_vec())));
+    // No client sees this revision: an amended state always has its revisions raised.
+    let amended_at = revision.saturating_add(1);
+    let keys = changes.write(amended_at, &mut db, keys)?;
+    writes.iter().try_for_each(|write| db.apply(write)).map_err(database::compact::broken)?;
+    db.commit().map_err(database::compact::broken)?;
+    // A compaction keeps the tombstones of its own revision.
+    let settled = if changes.is_empty() { revision } else { amended_at.saturating_add(1) };
+    Ok((Staged { file, db, keys }, settled))
+}
+
+/// See [`super::Restored::leased`].
+pub(super) fn claims(keys: &Ledger) -> u64 {
+    keys.leased().filter(|pair| Class::of(pair.key, true) == Class::Claim).count() as u64
 }
 
 pub(super) fn damaged(path: &Path) -> impl Fn(BoltError) -> Error {
@@ -186,14 +200,14 @@ pub(super) fn missing_leases(db: &Db, keys: &Ledger) -> Result<Vec<i64>> {
     Ok(missing)
 }
 
-/// The writes that create the missing leases. `granted` has the TTLs in the restored deltas.
-fn leases(
+/// Adds the TTLs of the missing leases to `granted`, which has those in the restored deltas.
+fn lease_ttls(
     archive: &Archive,
     choice: &Choice,
     missing: &[i64],
     mut granted: BTreeMap<i64, i64>,
     report: &dyn Fn(&str),
-) -> Vec<Write> {
+) -> BTreeMap<i64, i64> {
     // The writer asks for a TTL after it has seen the key, so the answer is in a later delta.
     let deltas =
         archive.catalogue.history(choice.full.name.lineage).map_or(&[][..], |history| &history.deltas);
@@ -219,10 +233,5 @@ fn leases(
         let more = if count > NAMED_MAX { " ..." } else { "" };
         report(&format!("  if their holders are gone, revoke these leases: {}{more}", ids.join(" ")));
     }
-    let write = |id: &i64| {
-        let lease =
-            leasepb::Lease { id: *id, ttl: granted.get(id).copied().unwrap_or(LEASE_SECS), remaining_ttl: 0 };
-        Write::put(bucket::LEASE, id.to_be_bytes().to_vec(), lease.encode_to_vec())
-    };
-    missing.iter().map(write).collect()
+    granted
 }

@@ -6,7 +6,6 @@ use snapshots::{LocalFile, ledger::Ledger};
 use crate::{
     database::{
         compact::compact,
-        compare::Extent,
         shrink::{is_bloated, shrink},
     },
     error::Result,
@@ -42,8 +41,6 @@ pub(crate) struct Fitted {
     pub(crate) file: LocalFile,
     pub(crate) db: Db,
     pub(crate) bytes: u64,
-    /// The last revision that has a row.
-    pub(crate) last_row: i64,
     pub(crate) is_compacted: bool,
 }
 
@@ -84,8 +81,8 @@ pub(crate) fn fit(
     if bytes >= quota - quota / FULL_SHARE {
         let when = if bytes >= quota { "" } else { "soon " };
         report(&format!(
-            "Warning: the database has {bytes} bytes, so members {when}refuse writes with a quota of {quota}: start them with a larger --quota-backend-bytes"
+            "Warning: the database has {bytes} bytes, so members {when}refuse writes unless their --quota-backend-bytes is larger than {quota}"
         ));
     }
-    Ok(Fitted { file, bytes, last_row: Extent::of(&db)?.last_row, is_compacted, db })
+    Ok(Fitted { file, bytes, is_compacted, db })
 }

@@ -1,13 +1,16 @@
 //! The plan that all members of a new cluster must follow. The first restored member makes it.
 
-mod text;
+pub(super) mod text;
 
 use std::hash::{BuildHasher, RandomState};
 
 use crypto::digest::{SHA256, digest};
 
 use self::text::Word;
-use super::{Amendment, Restore, Until, users::Wanted};
+use super::{
+    Amendment, Restore, Until,
+    users::{InPlan, Wanted},
+};
 use crate::{
     Horizon, LookAhead, Plan, Time,
     archive::Archive,
@@ -18,9 +21,6 @@ use crate::{
     error::{Error, Result},
 };
 
-/// How far revisions are raised above the newest backed-up revision. No cluster writes this many revisions after its
-/// last backup.
-pub(crate) const RAISED_BY: i64 = 1_000_000_000;
 /// Value of `--plan` for a new plan.
 const ANOTHER: &str = "new";
 
@@ -36,14 +36,37 @@ pub(super) struct Chosen {
     pub(super) horizon: Option<Horizon>,
 }
 
+/// The plan of an earlier restore that `--plan` names, if any.
+pub(super) fn given(flag: Option<&str>) -> Option<&str> {
+    flag.filter(|id| *id != ANOTHER)
+}
+
+/// The first revision of a new cluster.
+pub(super) fn raise(newest: i64, written: Option<Time>) -> Result<i64> {
+    crate::raised_revision(newest, written, crate::clock())
+        .ok_or_else(|| Error::Misused("revisions would overflow: use --keep-revisions".to_owned()))
+}
+
+impl Archive {
+    /// The highest revision of all lineages, and when its lineage was last written.
+    #[must_use]
+    pub fn newest_revision(&self) -> Option<(i64, Option<Time>)> {
+        let end = |history: &crate::History| {
+            Some((history.newest()?, history.last_time().max(history.fulls.last().map(crate::Full::time))))
+        };
+        self.catalogue.lineages.iter().filter_map(end).max()
+    }
+}
+
 /// Follows the given plan, or creates one.
 pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
-    let Some(id) = restore.plan.as_deref().filter(|id| *id != ANOTHER) else { return make(restore, archive) };
+    let Some(id) = given(restore.plan.as_deref()) else { return make(restore, archive) };
     if restore.until != Until::Newest || restore.lineage.is_some() {
         let what = "the plan specifies what to restore: omit --at, --revision and --lineage";
         return Err(Error::Misused(what.to_owned()));
     }
-    let plan = if text::is_word(id) { read(restore, archive, id)? } else { stored(restore, archive, id)? };
+    let (plan, lineage) =
+        if text::is_word(id) { read(restore, archive, id)? } else { (stored(restore, archive, id)?, None) };
     let horizon = plan.look_ahead.map(|look_ahead| look_ahead.horizon);
     if restore.exact && horizon.is_some() {
         let what = "the plan is not for the exact state: omit --exact, or restore all members with it";
@@ -62,7 +85,8 @@ pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
             plan.full_time
         ))
     })?;
-    let users = plan.users_time.map_or(Wanted::OfMoment(None), Wanted::OfPlan);
+    let users =
+        plan.users_time.map_or(Wanted::OfMoment(None), |time| Wanted::OfPlan(InPlan { time, lineage }));
     Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users, horizon })
 }
 
@@ -72,29 +96,22 @@ fn gone(url: &str, time: Time) -> Error {
     ))
 }
 
-/// Decodes a plan from the word that another restore has printed.
-fn read(restore: &Restore, archive: &Archive, id: &str) -> Result<Plan> {
-    let cluster = &restore.member.initial_cluster;
-    let word = Word::read(id, cluster).ok_or_else(|| {
+pub(super) fn word(id: &str, cluster: &str) -> Result<Word> {
+    Word::read(id, cluster).ok_or_else(|| {
         Error::Misused(format!(
             "the plan is mistyped, or is not for --initial-cluster {cluster}: copy both from the command that the first restore printed"
         ))
-    })?;
+    })
+}
+
+/// Decodes a plan from the word that another restore has printed. Also returns [`InPlan::lineage`].
+fn read(restore: &Restore, archive: &Archive, id: &str) -> Result<(Plan, Option<u32>)> {
+    let cluster = &restore.member.initial_cluster;
+    let word = word(id, cluster)?;
     let full = archive.catalogue.fulls().find(|full| full.time() == word.full_time);
     let full = full.ok_or_else(|| gone(restore.target.url(), word.full_time))?;
-    Ok(Plan {
-        format: FORMAT,
-        time: crate::clock(),
-        lineage: full.name.lineage.to_string(),
-        revision: word.revision,
-        full: full.revision(),
-        full_time: word.full_time,
-        users_time: Some(word.users_time),
-        raised_to: word.raised_to,
-        look_ahead: word.look_ahead,
-        initial_cluster: cluster.clone(),
-        token: word.cluster_token(),
-    })
+    let plan = Plan { lineage: full.name.lineage.to_string(), full: full.revision(), ..word.plan(cluster) };
+    Ok((plan, word.users_lineage))
 }
 
 /// A plan that the first release has stored in the target.
@@ -131,17 +148,8 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
             }
         },
     };
-    let newest = archive.catalogue.lineages.iter().filter_map(crate::History::newest).max();
-    let raised_to = if restore.keep_revisions {
-        None
-    } else {
-        Some(
-            newest
-                .unwrap_or(choice.revision)
-                .checked_add(RAISED_BY)
-                .ok_or_else(|| Error::Misused("revisions would overflow: use --keep-revisions".to_owned()))?,
-        )
-    };
+    let (newest, written) = archive.newest_revision().unwrap_or((choice.revision, None));
+    let raised_to = (!restore.keep_revisions).then(|| raise(newest, written)).transpose()?;
     let plan = Plan {
         format: FORMAT,
         time: crate::clock(),
@@ -178,31 +186,35 @@ impl Chosen {
     pub(super) fn finish(
         &mut self,
         restore: &Restore,
-        users_time: Time,
+        users: InPlan,
         amendment: Option<&Amendment>,
     ) -> Option<String> {
         if self.id.is_some() {
             return self.id.clone();
         }
         let plan = &mut self.plan;
-        plan.users_time = Some(users_time);
+        plan.users_time = Some(users.time);
         // Without changes it is a plan for the exact state, which needs no later objects.
         let amended = amendment.filter(|amendment| !amendment.is_empty()).map(Amendment::digest);
         plan.look_ahead = self.horizon.zip(amended).map(|(horizon, digest)| LookAhead { horizon, digest });
-        let is_alone = !plan.initial_cluster.contains(',');
-        if is_alone && !plan.token.is_empty() {
-            return None;
-        }
-        let token = if plan.token.is_empty() || restore.plan.is_some() {
-            RandomState::new().hash_one(plan.time.0)
-        } else {
-            // Members that were restored to different states must not form a cluster, whatever their token.
-            let state = Word::of(plan, 0).write(&plan.initial_cluster);
-            let sum = digest(&SHA256, format!("{state} {}", plan.token).as_bytes());
-            sum.as_ref().iter().take(8).fold(0, |token, byte| token << 8 | u64::from(*byte))
-        };
-        let word = Word::of(plan, token);
-        plan.token = word.cluster_token();
-        (!is_alone).then(|| word.write(&plan.initial_cluster))
+        seal(plan, users.lineage, restore.plan.is_some())
     }
+}
+
+/// Gives a new plan its cluster token, a random one if `is_separate`. Returns the encoded plan if the cluster has other members.
+pub(super) fn seal(plan: &mut Plan, users_lineage: Option<u32>, is_separate: bool) -> Option<String> {
+    let is_alone = !plan.initial_cluster.contains(',');
+    if is_alone && !plan.token.is_empty() {
+        return None;
+    }
+    let mut word = Word::of(plan, users_lineage);
+    word.token = if plan.token.is_empty() || is_separate {
+        RandomState::new().hash_one(plan.time.0)
+    } else {
+        // Members that were restored to different states must not form a cluster, whatever their token.
+        let sum = digest(&SHA256, format!("{} {}", word.write(&plan.initial_cluster), plan.token).as_bytes());
+        sum.as_ref().iter().take(8).fold(0, |token, byte| token << 8 | u64::from(*byte))
+    };
+    plan.token = word.cluster_token();
+    (!is_alone).then(|| word.write(&plan.initial_cluster))
 }

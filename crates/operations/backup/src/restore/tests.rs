@@ -1,6 +1,11 @@
 //! Restores of small backups, whose objects are written by hand.
 
-use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use bolt::{Db, Options};
 use mvcc::KeyValue;
@@ -146,6 +151,8 @@ impl Scene {
             lineage: None,
             keep_revisions: false,
             exact: false,
+            users: None,
+            accept_loss: false,
             plan,
             member: NewMember {
                 name: "a".to_owned(),
@@ -168,6 +175,20 @@ impl Scene {
         let leases = snapshots::small_state::rows_of(&db.snapshot(), bucket::LEASE).unwrap();
         let words = keys.filter(|key| !key.is_empty()).chain(leases.iter().map(|(id, _)| id[7].to_string()));
         Ok((restored, words.collect::<Vec<_>>().join(" ")))
+    }
+
+    /// Whether a restore is refused for that. It then succeeds with the loss accepted.
+    fn has_lost_users(&self, dir: &str) -> bool {
+        let settings = self.settings(dir, None);
+        let is_lost = match self.run(&settings) {
+            Err(Error::Doubt(RestoreDoubt::LostUsers(_))) => true,
+            other => other.map(|_| false).unwrap(),
+        };
+        if is_lost {
+            assert!(!self.dir.path().join(dir).exists());
+            assert_eq!(self.run(&Restore { accept_loss: true, ..settings }).unwrap().1, EXACT);
+        }
+        is_lost
     }
 
     fn restored(&self, dir: &str) -> String {
@@ -317,7 +338,7 @@ fn a_view_has_the_wanted_keys_and_refuses_what_a_restore_refuses() {
 }
 
 #[test]
-fn a_lost_or_unreadable_copy_of_users_is_reported() {
+fn a_lost_or_unreadable_copy_of_users_is_refused() {
     let scene = Scene::new();
     let version = crate::decide::users::UsersVersion { revision: 4, is_enabled: false };
     let state = crate::State {
@@ -338,13 +359,12 @@ fn a_lost_or_unreadable_copy_of_users_is_reported() {
             delta.users_copy(version, &copy);
             scene.notes(&delta);
         }
-        assert_eq!(scene.restored(dir), EXACT);
-        assert_eq!(scene.said.take().contains("the backup lacks this change"), dir != "intact", "{dir}");
+        assert_eq!(scene.has_lost_users(dir), dir != "intact", "{dir}");
     }
 }
 
 #[test]
-fn a_lost_change_of_users_is_reported_if_a_later_delta_or_the_state_names_it() {
+fn a_lost_change_of_users_is_refused_if_a_later_delta_or_the_state_names_it() {
     let version = crate::decide::users::UsersVersion { revision: 4, is_enabled: true };
     for (is_in_state, is_lost) in [(false, false), (false, true), (true, false), (true, true)] {
         let scene = Scene::new();
@@ -365,8 +385,7 @@ fn a_lost_change_of_users_is_reported_if_a_later_delta_or_the_state_names_it() {
             delta.users_earlier(version);
         }
         scene.notes(&delta);
-        assert_eq!(scene.restored("a"), EXACT);
-        assert_eq!(scene.said.take().contains("the backup lacks this change"), is_lost, "{is_in_state}");
+        assert_eq!(scene.has_lost_users("a"), is_lost, "{is_in_state}");
     }
 }
 
@@ -379,4 +398,20 @@ fn a_session_that_took_a_lock_later_is_ended() {
     scene.delete(&["lock/2"]);
     scene.delta(MOMENT + 2, false);
     assert_eq!(scene.restored("released"), EXACT);
+}
+
+#[test]
+fn lost_changes_need_a_choice_but_not_from_the_other_members() {
+    let mut scene = Scene::new();
+    scene.put("lost", 0);
+    scene.put("later", 0);
+    scene.delta(MOMENT + 2, false);
+    for lineage in [None, Some("1".to_owned())] {
+        let newest = Restore { until: Until::Newest, lineage, ..scene.settings("first", None) };
+        assert!(matches!(scene.run(&newest), Err(Error::Doubt(RestoreDoubt::LostChanges(_)))));
+    }
+    let accepting = Restore { until: Until::Newest, accept_loss: true, ..scene.settings("first", None) };
+    let (first, keys) = scene.run(&accepting).unwrap();
+    assert_eq!(scene.run(&scene.settings("second", first.plan_id)).unwrap().1, keys);
+    assert_eq!(scene.restored("by its revision"), keys);
 }

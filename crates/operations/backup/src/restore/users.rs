@@ -1,17 +1,17 @@
-//! Gives a restored database the users, roles and permissions as of the restored state, or reports that it cannot.
+//! Gives a restored database the users, roles and permissions as of the restored state, or the newest ones.
 
 use bolt::Db;
 use snapshots::LocalFile;
 
-use super::rows::DeltaMetadata;
+use super::{Restore, RestoreDoubt, Until, UsersChoice, rows::DeltaMetadata};
 use crate::{
-    Full, Record, Time,
+    Full, History, Record, Time,
     archive::Archive,
     database::users::Users,
     decide::{
         catalogue::Choice,
         delta::users_copy,
-        names::Name,
+        names::{DeltaName, Name},
         users::{Changes, Holder, UsersFrom, UsersVersion},
     },
     error::{Error, Result},
@@ -28,30 +28,118 @@ const AHEAD_MAX: usize = 16;
 pub(super) enum Wanted {
     /// The users as of the restored revision, or as of the time if one is given.
     OfMoment(Option<Time>),
-    /// The users with which the other members were restored; see [`Holder::in_plan`].
-    OfPlan(Time),
+    /// The users with which the other members were restored.
+    OfPlan(InPlan),
+}
+
+/// How a plan names the object with its users.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct InPlan {
+    /// See [`Holder::in_plan`].
+    pub(super) time: Time,
+    /// The number of its lineage, if the users are later ones than those of the restored state.
+    pub(super) lineage: Option<u32>,
 }
 
 /// Chooses the object whose users are restored.
+///
+/// # Errors
+/// `Doubt` if users that were changed would come back, and the operator has not chosen that.
 pub(super) fn choose<'a>(
+    restore: &Restore,
     archive: &'a Archive,
     choice: &'a Choice,
     metadata: &mut DeltaMetadata,
     wanted: Wanted,
     report: &dyn Fn(&str),
-) -> Result<Holder<'a>> {
-    let history = archive.catalogue.history(choice.full.name.lineage);
-    let fulls = history.map_or(&[][..], |history| &history.fulls);
+) -> Result<(Holder<'a>, InPlan)> {
     let time = match wanted {
         Wanted::OfMoment(time) => time,
-        Wanted::OfPlan(planned) => {
-            let find = |users: &Changes| users.holders(fulls).find(|holder| holder.in_plan() == planned);
-            find_copies(archive, choice, &mut metadata.users, |users| find(users).is_some());
-            let gone =
-                "the plan takes its users from a part of the backup which is gone: restore all members again";
-            return find(&metadata.users).ok_or_else(|| Error::Missing(gone.to_owned()));
-        }
+        Wanted::OfPlan(planned) => return Ok((of_plan(archive, choice, metadata, planned)?, planned)),
     };
+    let (mut holder, mut is_outdated) = of_moment(archive, choice, metadata, time, report);
+    let mut lineage = None;
+    if let Some(newest) = archive.catalogue.restorable() {
+        let is_same = newest.lineage == choice.full.name.lineage;
+        let wish = match restore.users {
+            _ if is_same && restore.until == Until::Newest => Some(UsersChoice::Newest),
+            None if restore.exact => Some(UsersChoice::Old),
+            wish => wish,
+        };
+        let last = archive.last_users(newest);
+        // A cluster that was restored from an earlier state counts its versions from there.
+        let has_own_changes = !is_same && newest.fulls.first().is_some_and(|full| full.users() != last);
+        if wish != Some(UsersChoice::Old) && (last > holder.version() || has_own_changes) {
+            let is_later = |later: &Holder<'_>| has_own_changes || later.version() > holder.version();
+            if let Some(later) = last_holder(archive, newest, last).filter(is_later) {
+                if wish.is_none() {
+                    return Err(Error::Doubt(RestoreDoubt::LaterUsers(newest.lineage)));
+                }
+                (holder, lineage) = (later, Some(newest.lineage.number));
+            }
+            is_outdated = holder.version() < last;
+        }
+    }
+    if is_outdated {
+        restore
+            .allow(RestoreDoubt::LostUsers(time_of(holder)), &|text| report(&format!("Warning: {text}")))?;
+    }
+    Ok((holder, InPlan { time: holder.in_plan(), lineage }))
+}
+
+/// The object with the newest users of a lineage, whose last known version is `last`.
+fn last_holder<'a>(archive: &Archive, history: &'a History, last: UsersVersion) -> Option<Holder<'a>> {
+    let full = history.fulls.last()?;
+    let later =
+        history.deltas.iter().rev().filter(|delta| full.users() < last && delta.last >= full.revision());
+    let copy = later.filter_map(|name| copies(archive, *name).max_by_key(Holder::version)).next();
+    Some(copy.filter(|copy| copy.version() > full.users()).unwrap_or(Holder::Full(full)))
+}
+
+/// The copies of users in a delta. One that cannot be read has none, and the caller refuses.
+fn copies<'a>(archive: &Archive, name: DeltaName) -> impl Iterator<Item = Holder<'a>> + use<'a> {
+    let mut users = Changes::default();
+    let _ = archive.read_records(name, |records| {
+        records.iter().for_each(|record| users.add_copy(name, record));
+        Ok(())
+    });
+    Vec::from_iter(users.holders(&[])).into_iter()
+}
+
+fn of_plan<'a>(
+    archive: &'a Archive,
+    choice: &Choice,
+    metadata: &mut DeltaMetadata,
+    planned: InPlan,
+) -> Result<Holder<'a>> {
+    let number = planned.lineage.unwrap_or(choice.full.name.lineage.number);
+    let gone = || {
+        let text =
+            "the plan takes its users from a part of the backup which is gone: restore all members again";
+        Error::Missing(text.to_owned())
+    };
+    let mut lineages = archive.catalogue.lineages.iter();
+    let history = lineages.find(|history| history.lineage.number == number).ok_or_else(gone)?;
+    let is_planned = |holder: &Holder<'_>| holder.in_plan() == planned.time;
+    if planned.lineage.is_some() {
+        let copies = history.deltas.iter().rev().flat_map(|name| copies(archive, *name));
+        return history.fulls.iter().map(Holder::Full).chain(copies).find(is_planned).ok_or_else(gone);
+    }
+    let find = |users: &Changes| users.holders(&history.fulls).find(is_planned);
+    find_copies(archive, choice, &mut metadata.users, |users| find(users).is_some());
+    find(&metadata.users).ok_or_else(gone)
+}
+
+/// The object with the users of the restored state, and whether it lacks a change that was made by then.
+fn of_moment<'a>(
+    archive: &'a Archive,
+    choice: &'a Choice,
+    metadata: &mut DeltaMetadata,
+    time: Option<Time>,
+    report: &dyn Fn(&str),
+) -> (Holder<'a>, bool) {
+    let history = archive.catalogue.history(choice.full.name.lineage);
+    let fulls = history.map_or(&[][..], |history| &history.fulls);
     let is_known = read_ahead(archive, choice, metadata);
     let choose = |users: &Changes| users.choose(&choice.full, fulls, choice.revision, time);
     find_copies(archive, choice, &mut metadata.users, |users| {
@@ -68,9 +156,9 @@ pub(super) fn choose<'a>(
     };
     let base = Holder::Full(&choice.full);
     let holder = match choose(&metadata.users) {
-        UsersFrom::Lost { holder, since } => return Ok(lost(holder, since, report)),
-        UsersFrom::Base if is_outdated(base) => return Ok(lost(base, choice.full.revision(), report)),
-        UsersFrom::Later { holder, since } if is_outdated(holder) => return Ok(lost(holder, since, report)),
+        UsersFrom::Lost { holder, .. } => return (holder, true),
+        UsersFrom::Base if is_outdated(base) => return (base, true),
+        UsersFrom::Later { holder, .. } if is_outdated(holder) => return (holder, true),
         UsersFrom::Base => base,
         UsersFrom::Later { holder, since } => {
             if let Holder::Full(full) = holder {
@@ -90,14 +178,7 @@ pub(super) fn choose<'a>(
             "Warning: if users, roles or permissions were changed after {time}, the backup may lack those changes"
         ));
     }
-    Ok(holder)
-}
-
-/// Whether the newest state of the backup is a later one, with other users than the `restored` version.
-pub(super) fn have_changed(archive: &Archive, choice: &Choice, restored: UsersVersion) -> bool {
-    let Some(newest) = archive.catalogue.restorable() else { return false };
-    let last = archive.last_users(newest);
-    if newest.lineage == choice.full.name.lineage { last > restored } else { last != restored }
+    (holder, false)
 }
 
 /// The object has all changes of users up to this time.
@@ -106,15 +187,6 @@ fn time_of(holder: Holder<'_>) -> Time {
         Holder::Full(full) => full.time(),
         Holder::Delta(name, _) => name.time,
     }
-}
-
-fn lost<'a>(holder: Holder<'a>, since: i64, report: &dyn Fn(&str)) -> Holder<'a> {
-    report(&format!(
-        "Warning: users, roles or permissions were changed after revision {since}, and the backup lacks this change. \
-         They are restored as they were at {}: check them before clients connect",
-        time_of(holder)
-    ));
-    holder
 }
 
 /// A copy can be in a later delta than its change.

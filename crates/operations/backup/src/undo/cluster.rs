@@ -11,9 +11,9 @@ use super::range_of;
 use crate::{
     Archive, Belonging, Target, Time, Until, belonging,
     belonging::Live,
+    decide::jump::is_jump,
     error::{Error, Result},
     past::{Progress, Source, State, no_times},
-    restore::RAISED_BY,
     task::ticking,
 };
 
@@ -33,16 +33,6 @@ pub struct End {
     pub since: i64,
     /// Whether the cluster itself has written this lineage, and no later one.
     pub is_own: bool,
-}
-
-impl End {
-    /// A revision of the cluster, as the lineage would count it. A restore raises all revisions, and nothing happens in
-    /// those that it skips.
-    #[must_use]
-    pub fn without_skipped(self, revision: i64) -> i64 {
-        let is_raised = !self.is_own && revision.saturating_sub(self.revision) > RAISED_BY / 2;
-        if is_raised { revision - RAISED_BY } else { revision }
-    }
 }
 
 impl Live<'_> {
@@ -146,7 +136,8 @@ impl Source {
             let is_own = history.lineage == newest.lineage && history.lineage.cluster.0 == cluster;
             let (since, newest) = history.spans().pop().unwrap_or_default();
             let end = End { revision: newest, since, is_own };
-            if end.revision >= end.without_skipped(revision) || Instant::now() >= deadline {
+            // Nothing happens in the revisions that a restore skips.
+            if newest >= revision || !is_own && is_jump(newest + 1, revision) || Instant::now() >= deadline {
                 return Ok(end);
             }
             sleep(LIST_EVERY).await;
@@ -199,17 +190,5 @@ async fn wait_for_time(
             )));
         }
         sleep(LIST_EVERY).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_restored_cluster_has_skipped_revisions() {
-        let restored = End { revision: 70, since: 1, is_own: false };
-        assert_eq!([90, RAISED_BY + 70].map(|revision| restored.without_skipped(revision)), [90, 70]);
-        assert_eq!(End { is_own: true, ..restored }.without_skipped(RAISED_BY + 70), RAISED_BY + 70);
     }
 }

@@ -26,8 +26,6 @@ use crate::{
     progress::Progress,
 };
 
-/// Servers remove files with this name when they start.
-const BUILDING: &str = "tmp.restore.db";
 /// Term of all entries of a new cluster.
 const TERM: u64 = 1;
 
@@ -36,8 +34,8 @@ const TERM: u64 = 1;
 pub enum Database {
     /// A snapshot, which is copied.
     Copied(Checked),
-    /// [`Restore::snapshot`] is moved. It must already be encrypted like the other files, and may be open for writing.
-    Moved(Option<Box<Db>>),
+    /// [`Restore::snapshot`] is moved. It must already be encrypted like the other files, and open for writing.
+    Moved(Box<Db>),
 }
 
 /// Writes the log and the data directory of one of `members`, which are sorted by id. The files are encrypted if
@@ -45,7 +43,7 @@ pub enum Database {
 ///
 /// # Errors
 /// When a file cannot be written. The files written so far are kept: a server refuses to start with a log and no
-/// database, whereas in an empty directory it would create a new cluster.
+/// database, whereas in an empty directory it would create a new cluster. The next restore replaces them.
 pub fn build(
     restore: &Restore,
     members: &[Member],
@@ -56,9 +54,9 @@ pub fn build(
     let voters = members.iter().map(|member| member.id.0).collect();
     let conf_state = ConfState { voters, ..ConfState::default() };
     let start = SnapshotRecord { index: members.len() as u64, term: TERM, conf_state };
-    place::log(restore, members, &start, disk)?;
+    let _lock = place::log(restore, members, &start, disk)?;
     let snap_dir = PathBuf::from(restore.snap_dir());
-    let building = LocalFile::on(Arc::clone(disk), snap_dir.join(BUILDING));
+    let building = LocalFile::on(Arc::clone(disk), snap_dir.join(place::UNFINISHED));
     let snapshot = Path::new(&restore.snapshot);
     let db = match database {
         Database::Copied(checked) => {
@@ -68,14 +66,16 @@ pub fn build(
         Database::Moved(db) => {
             disk.rename(snapshot, &building.path)
                 .map_err(|e| Failure::new(path_error("rename", snapshot, &e)))?;
-            db.map_or_else(|| dbfile::open_copy(&building, None), |db| Ok(*db))?
+            *db
         }
     };
     edit(restore, db, members, &start.conf_state, log)?;
     let path = snap_dir.join("db");
     disk.rename(&building.path, &path)
         .and_then(|()| disk.sync_dir(&snap_dir))
-        .map_err(|e| Failure::new(path_error("rename", &path, &e)))
+        .map_err(|e| Failure::new(path_error("rename", &path, &e)))?;
+    place::unmark_log(restore, &**disk);
+    Ok(())
 }
 
 /// Copies the database from the snapshot file, without the digest. Checks what it copies, since the file may have
@@ -83,7 +83,7 @@ pub fn build(
 fn copy(from: &LocalFile, to: &LocalFile, checked: u32) -> Result<(), Failure> {
     let source = SnapshotFile::open_to_restore(from)?;
     let failed = |e: io::Error| Failure::new(path_error("copy to", &to.path, &e));
-    let target = to.open_as(OpenMode::CreateNew).map_err(failed)?;
+    let target = to.open_as(OpenMode::Create).map_err(failed)?;
     let mut progress = Progress::new("copying", source.db_len);
     let (mut at, mut sum) = (0, 0);
     let write = |piece: &[u8]| {
@@ -168,13 +168,19 @@ fn disarmed(db: &Db, members: &[Member], log: Log) -> Result<Vec<Write>, Failure
     Ok(writes)
 }
 
+/// The revision of the last row; 0 if there is none.
+pub(super) fn last_row(db: &Db) -> Result<i64, Failure> {
+    let failed = |e: bolt::BoltError| Failure::new(text_of(&e));
+    let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(failed)?;
+    cursor.seek_last().map_err(failed)?;
+    let last = cursor.prev().map_err(failed)?;
+    Ok(last.and_then(|(key, _)| Revision::decode(&key)).map_or(0, |(revision, _)| revision.main))
+}
+
 /// Adds an invisible row with a much higher revision, and a compaction up to that revision. Clients then never see
 /// different data at the same revision.
 fn bumped(db: &Db, amount: u64, log: Log) -> Result<[Write; 2], Failure> {
-    let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(|e| Failure::new(text_of(&e)))?;
-    cursor.seek_last().map_err(|e| Failure::new(text_of(&e)))?;
-    let last = cursor.prev().map_err(|e| Failure::new(text_of(&e)))?;
-    let latest = last.and_then(|(key, _)| Revision::decode(&key)).map_or(0, |(revision, _)| revision.main);
+    let latest = last_row(db)?;
     let Some(next) = i64::try_from(amount).ok().and_then(|amount| latest.checked_add(amount)) else {
         return Err(Failure::new(format!(
             "--bump-revision {amount} is too large: the maximum revision is {}, and the latest is {latest}",

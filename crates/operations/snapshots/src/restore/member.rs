@@ -10,15 +10,19 @@ use cipher::Keys;
 use cluster::Member;
 use wal::snap::{self, SnapName};
 
-use super::{Restore, build};
+use super::{Restore, build, place};
 use crate::{
     dbfile,
     failure::Failure,
     keys::{self, Key},
     local::LocalFile,
     logs::Log,
+    staging::StagingDir,
     walk::{self, Digest, Visit},
 };
+
+/// It ends with [`place::UNFINISHED`], so a data directory that has only this counts as empty.
+const STAGING_DIR: &str = "backup.restore.tmp";
 
 /// A member of a new cluster, with the paths of its files. The fields correspond to the flags of `snapshot
 /// restore`.
@@ -65,36 +69,46 @@ impl NewMember {
         restore.check_targets()
     }
 
+    /// Checks the settings, and creates a directory in which to build the member's database. That file is moved later, and
+    /// a data directory that exists may be a file system of its own.
+    ///
+    /// # Errors
+    /// As [`NewMember::check`] and [`StagingDir::new`].
+    pub fn stage(&self) -> Result<StagingDir, Failure> {
+        self.check()?;
+        let data_dir = place::absolute(&self.restore("", 0).data_dir())?;
+        StagingDir::new(if data_dir.exists() {
+            data_dir.join(STAGING_DIR)
+        } else {
+            data_dir.with_added_extension(STAGING_DIR)
+        })
+    }
+
     /// Creates the directories from an intact database in a [`NewMember::file`]. The file is moved, so it must be
-    /// on the same file system. `raised_by` is added to the last revision, and all earlier revisions count as
-    /// compacted. If it is 0, revisions are unchanged.
+    /// on the same file system. If the caller has it open for writing, it is not read again. With `raised_to`, the cluster
+    /// begins at that revision, and all earlier revisions count as compacted.
     ///
     /// # Errors
     /// As [`NewMember::check`], and when a file cannot be written.
-    pub fn start_from(&self, database: &LocalFile, raised_by: u64) -> Result<(), Failure> {
-        self.start_from_open(database, None, raised_by)
-    }
-
-    /// Like [`NewMember::start_from`]. If the caller has the database open for writing, it is not read again.
-    ///
-    /// # Errors
-    /// As [`NewMember::start_from`].
-    pub fn start_from_open(
+    pub fn start_from(
         &self,
         database: &LocalFile,
         db: Option<Db>,
-        raised_by: u64,
+        raised_to: Option<i64>,
     ) -> Result<(), Failure> {
+        let db = db.map_or_else(|| dbfile::open_copy(database, None), Ok)?;
+        let last = build::last_row(&db)?;
+        let raised_by = match raised_to {
+            None => 0,
+            Some(to) if to > last => to.abs_diff(last),
+            Some(to) => {
+                return Err(Failure::new(format!("revisions cannot be raised to {to}: they are at {last}")));
+            }
+        };
         let restore = self.restore(&database.path.to_string_lossy(), raised_by);
         let members = restore.members(Log::Silent)?;
         restore.check_targets()?;
-        build::build(
-            &restore,
-            &members,
-            build::Database::Moved(db.map(Box::new)),
-            database.disk(),
-            Log::Silent,
-        )
+        build::build(&restore, &members, build::Database::Moved(Box::new(db)), database.disk(), Log::Silent)
     }
 
     /// Checks the files that [`NewMember::start_from`] has made, as they are on the disk, and returns the database.

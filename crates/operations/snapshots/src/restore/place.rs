@@ -3,9 +3,11 @@
 //! The log must be complete before the database exists. If a log does not begin at the first entry, a server refuses to
 //! start without a database (contract/semantics.md 14.13). Without a log, the server would create a new, empty cluster.
 //! The data directory and the log are therefore built under temporary names and renamed into place. A restore that is
-//! interrupted before that point leaves nothing that a server would use, and can be repeated.
+//! interrupted before that point leaves nothing that a server would use. After it, a file named [`UNFINISHED`] stands in for the
+//! database, and tells the next restore that it may replace these directories.
 
 use std::{
+    fs::File,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -17,16 +19,40 @@ use types::{
     Write,
     raft::{HardState, Snapshot, SnapshotMeta},
 };
-use vfs::Disk;
+use vfs::{Disk, OpenMode};
 use wal::{Metadata, SnapshotRecord, Wal, WalError, WalOptions, snap};
 
 use super::Restore;
-use crate::failure::Failure;
+use crate::{failure::Failure, staging};
 
-/// Marks the names of incomplete directories. Such a directory is left over from an interrupted restore.
+/// Marks the names of incomplete directories and files. They are left over from an interrupted restore.
 pub(super) const UNFINISHED: &str = "restore.tmp";
 
-/// Writes the log, which begins at `start`, the `.snap` file, and the key ring if `disk` has keys.
+/// The directories that an interrupted restore has moved into place: that of a separate log, and that of the member.
+pub(super) fn leftovers(restore: &Restore) -> Result<Vec<PathBuf>, Failure> {
+    let data_dir = absolute(&join(&restore.data_dir(), ""))?;
+    let member = data_dir.join("member");
+    let lacks_database =
+        |member: &Path| member.join("snap").join(UNFINISHED).exists() && !member.join("snap/db").exists();
+    let building =
+        [member.with_added_extension(UNFINISHED), data_dir.with_added_extension(UNFINISHED).join("member")];
+    let is_placed = lacks_database(&member);
+    let wal_dir = absolute(&join(&restore.wal_dir(), ""))?;
+    // This command may name another log than the interrupted one, so the log has its own mark.
+    let has_log = wal_dir.join(UNFINISHED).exists()
+        && (is_placed || building.iter().any(|member| lacks_database(member)));
+    // A server that has refused to start on that log has left a member without files.
+    let is_placed = is_placed || has_log && ["snap/db", "wal"].iter().all(|name| !member.join(name).exists());
+    Ok(has_log.then_some(wal_dir).into_iter().chain(is_placed.then_some(member)).collect())
+}
+
+/// To be called when the database is in place. Servers ignore a mark that stays.
+pub(super) fn unmark_log(restore: &Restore, disk: &dyn Disk) {
+    let _ = disk.remove_file(&Path::new(&restore.wal_dir()).join(UNFINISHED));
+}
+
+/// Writes the log, which begins at `start`, the `.snap` file, and the key ring if `disk` has keys. Returns the lock that
+/// keeps another restore from replacing them.
 ///
 /// # Errors
 /// When a file cannot be written.
@@ -35,9 +61,20 @@ pub(super) fn log(
     members: &[Member],
     start: &SnapshotRecord,
     disk: &Arc<dyn Disk>,
-) -> Result<(), Failure> {
+) -> Result<File, Failure> {
+    let mut leftovers = leftovers(restore)?;
+    leftovers.retain(|dir| dir.exists());
+    let _abandoned: Vec<File> = leftovers.iter().map(|dir| staging::lock(dir)).collect::<Result<_, _>>()?;
+    for dir in &leftovers {
+        // A removal in place could take the mark first, and be interrupted.
+        finish(&**disk, dir, &begin(&**disk, dir)?)?;
+        begin(&**disk, dir)?;
+    }
     let data_dir = absolute(&join(&restore.data_dir(), ""))?;
     let (whole, snap_dir) = if data_dir.exists() {
+        if !leftovers.is_empty() {
+            begin(&**disk, &data_dir)?;
+        }
         // The directory is empty. It may be a mount point, which cannot be replaced.
         (data_dir.join("member"), "snap")
     } else {
@@ -45,8 +82,11 @@ pub(super) fn log(
     };
     let building = begin(&**disk, &whole)?;
     write_snap(&**disk, &building.join(snap_dir), members, start)?;
+    mark(&**disk, &building.join(snap_dir))?;
+    let member = building.join(snap_dir).with_file_name("");
+    let lock = staging::lock(&member)?;
     if let Some(keys) = cipher::keys_of(&**disk) {
-        keys.save_in(building.join(snap_dir).parent().unwrap_or(&building))?;
+        keys.save_in(&member)?;
     }
     let wal_dir = absolute(&join(&restore.wal_dir(), ""))?;
     match wal_dir.strip_prefix(&whole) {
@@ -60,10 +100,17 @@ pub(super) fn log(
             finish(&**disk, &building, &wal_dir)?;
         }
     }
-    finish(&**disk, &building, &whole)
+    finish(&**disk, &building, &whole)?;
+    Ok(lock)
 }
 
-fn absolute(path: &str) -> Result<PathBuf, Failure> {
+fn mark(disk: &dyn Disk, dir: &Path) -> Result<(), Failure> {
+    let path = dir.join(UNFINISHED);
+    let made = disk.open(&path, OpenMode::CreateNew).and_then(|_| disk.sync_dir(dir));
+    made.map_err(|e| Failure::new(path_error("open", &path, &e)))
+}
+
+pub(super) fn absolute(path: &str) -> Result<PathBuf, Failure> {
     std::path::absolute(path).map_err(|e| Failure::new(io_text(&e)))
 }
 
@@ -113,7 +160,8 @@ fn write_log(
     let hard_state = HardState { term: start.term, vote, commit: start.index };
     wal.append(&bootstrap_entries(members), hard_state).map_err(failed)?;
     wal.save_snapshot(start.clone()).map_err(failed)?;
-    wal.close().map_err(failed)
+    wal.close().map_err(failed)?;
+    if restore.wal_dir.is_empty() { Ok(()) } else { mark(&**disk, dir) }
 }
 
 /// Writes the `.snap` file for the start of the log.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use advice::{Advice, advice, mainstay};
-use backup::{Summary, Verdict};
+use backup::{Archive, Verdict};
 use client::{Client, Reason, Settings};
 use doctor::{Cause, Metrics, Seen, states};
+use keyspace::Own;
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use serde_json::json;
 use survey::{
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 
 use crate::{
     change::{Goal, Plan},
+    commands::backup::doubts::in_backup,
     context::Context,
     fail::{Done, Failed},
     flag,
@@ -46,7 +48,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let mut seen = members(&client).await?;
     seen.retain(|one| one.cause() != Some(Cause::NotStarted));
     let backup = behind(&context, &client, &seen, wanted).await?;
-    let revision = backup.as_ref().map_or(wanted, |backup| stored(backup).min(wanted));
+    let revision = backup.map_or(wanted, |stored| stored.min(wanted));
     let Some(mut goal) = plan(revision, &seen, backup.is_some()).ask(&context, Some(&client)).await? else {
         return Ok(());
     };
@@ -54,8 +56,9 @@ pub(crate) async fn run(context: Context) -> Done {
         goal.left(
             "the history that the backup lacks stays",
             advice!(
-                "`{}` says how to mend the backup; or --accept-loss, which leaves a gap in it",
-                mainstay!("status")
+                "start the backup's writer, or see `{}`; or leave a gap in the backup: `{}`",
+                mainstay!("status"),
+                context.retyped("compact", &[(flag::ACCEPT_LOSS.0, "true")])
             ),
         );
     }
@@ -125,9 +128,9 @@ pub(crate) async fn run(context: Context) -> Done {
     goal.reached()
 }
 
-/// The members' backup, if it lacks changes up to `revision`, which its writer will read from the history. A verdict is
+/// [`stored`] of a backup that lacks changes up to `revision`, which its writer will read from the history. A verdict is
 /// good for a while after its writer has gone, so this waits until the changes are known to be stored.
-async fn behind(context: &Context, client: &Client, seen: &[Seen], revision: i64) -> Done<Option<Summary>> {
+async fn behind(context: &Context, client: &Client, seen: &[Seen], revision: i64) -> Done<Option<i64>> {
     let settings = client.settings();
     if context.flags.get(flag::ACCEPT_LOSS) {
         return Ok(None);
@@ -142,8 +145,7 @@ async fn behind(context: &Context, client: &Client, seen: &[Seen], revision: i64
                     "Not checked: whether {member} alone writes a backup, which would get a gap\n"
                 ));
             }
-            warn_of_separate_writers(client).await;
-            return Ok(None);
+            return Ok(separate_behind(context, client, revision).await);
         }
         Answer::Unknown => {
             return Err(Failed::new(
@@ -177,28 +179,68 @@ async fn behind(context: &Context, client: &Client, seen: &[Seen], revision: i64
             backup = *newer;
         }
     }
-    Ok(Some(backup))
+    Ok(Some(stored(backup.revision)))
 }
 
-/// Only its own machine can tell how far a separate `backup run` has got.
-async fn warn_of_separate_writers(client: &Client) {
-    let say =
+/// Like [`behind`], for the backups that `backup run` writes. Only their locations tell how far they have got.
+async fn separate_behind(context: &Context, client: &Client, revision: i64) -> Option<i64> {
+    let not_checked =
         |what: String| output::eprint_text(&usertext::escape::controls(format!("Not checked: {what}\n")));
-    match backup::locations(client).await {
-        Ok(locations) => {
-            for location in locations {
-                say(format!(
-                    "whether the backup in {location} has the last changes, since no member writes it; if not, it gets a gap"
-                ));
-            }
+    let locations = backup::locations(client).await.unwrap_or_else(|error| {
+        not_checked(format!("whether a separate backup still needs the history: {error}"));
+        Vec::new()
+    });
+    let mut ends = Vec::new();
+    for url in locations {
+        match stored_in(context, client, &url, revision).await {
+            Ok(end) => ends.extend(end),
+            Err(failed) => not_checked(format!(
+                "whether the backup in {url} has the last changes, since no member writes it; if not, it gets a gap: {}",
+                failed.what
+            )),
         }
-        Err(error) => say(format!("whether a separate backup still needs the history: {error}")),
+    }
+    ends.into_iter().min().map(|end| stored(Some(end)))
+}
+
+/// The end of the backup at `url`, if that stays before `revision`, and the cluster has the changes after it.
+async fn stored_in(context: &Context, client: &Client, url: &str, revision: i64) -> Done<Option<i64>> {
+    let cluster = client.status(pb::StatusRequest {}).await?.header.unwrap_or_default().cluster_id;
+    let look = move |archive: &Archive| {
+        let own = archive.catalogue.lineages.iter().rfind(|history| history.lineage.cluster.0 == cluster)?;
+        Some((own.newest()?, own.state))
+    };
+    let deadline = Instant::now() + WRITER_RETURNS;
+    loop {
+        let (location, found) = in_backup(context, url, look).await?;
+        let (end, state) =
+            found.ok_or_else(|| Failed::new("from here, it holds no backup of this cluster"))?;
+        if end >= revision {
+            return Ok(None);
+        }
+        let key = Own::Backup.prefix().into();
+        let next = pb::RangeRequest { key, revision: end + 1, count_only: true, ..Default::default() };
+        if client.range(next).await.is_err_and(|error| error.reason() == Some(Reason::Compacted)) {
+            // It has its gap already.
+            return Ok(None);
+        }
+        let is_written = state.is_some_and(|state| {
+            !state.ended && Duration::from_millis(backup::clock().since(state.time)) < WRITER_RETURNS
+        });
+        if !is_written || Instant::now() >= deadline {
+            output::eprint_text(&format!(
+                "the backup in {} ends at revision {end}\n",
+                output::quoted(&location)
+            ));
+            return Ok(Some(end));
+        }
+        tokio::time::sleep(PAUSE).await;
     }
 }
 
 /// The revision up to which a backup needs no history. Its writer compares the newest one with the cluster's.
-fn stored(backup: &Summary) -> i64 {
-    backup.revision.map_or(0, |revision| (revision - 1).max(0))
+fn stored(end: Option<i64>) -> i64 {
+    end.map_or(0, |revision| (revision - 1).max(0))
 }
 
 fn plan(revision: i64, seen: &[Seen], is_behind: bool) -> Plan {

@@ -31,8 +31,6 @@ pub(crate) const ALLOW_WRITES: Bool = Bool("allow-writes");
 pub(crate) const QUIET_FOR: Period = Period("quiet-for");
 pub(crate) const WITHOUT_USERS: Bool = Bool("without-users");
 
-/// New revisions start this far above the source's, as after a restore. No client can have seen one of them.
-const RAISED_BY: i64 = 1_000_000_000;
 /// The timeout of a request without `--timeout`. An SQL database needs long for a page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The sizes of the first pages of the two readings.
@@ -46,8 +44,8 @@ pub(crate) async fn run(context: Context) -> Done {
     let source = connect(&context).await?;
     let begun = Instant::now();
     let revision = source.revision().await?;
-    let raised_to =
-        revision.checked_add(RAISED_BY).ok_or_else(|| Failed::new("the source's revision is too high"))?;
+    let raised_to = backup::raised_revision(revision, None, backup::clock())
+        .ok_or_else(|| Failed::new("the source's revision is too high"))?;
     let mut copied = Digest::default();
     let copy = |pair: &_| {
         copied.add(pair);

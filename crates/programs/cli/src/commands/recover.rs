@@ -32,10 +32,6 @@ use crate::{
     table::Row,
 };
 
-/// The new cluster's revision is the survivor's plus this number, as after a restore. The lost members cannot have
-/// been that far ahead of the survivor.
-const RAISED_BY: u64 = 1_000_000_000;
-
 const HEADS: &[&str] = &["MEMBER", "LOG", "COMMITTED", "REVISION", "KEYS", "WHERE"];
 
 impl From<Failure> for Failed {
@@ -89,7 +85,9 @@ pub(crate) async fn plan(context: Context) -> Done {
         output::eprint_text(&format!("Warning: {}\n", unclear.what));
     }
     if let Some(chosen) = chosen {
-        lacks::report(&context, &left[chosen]).await;
+        for loss in lacks::report(&context, &left[chosen]).await.losses {
+            output::eprint_text(&format!("Warning: {loss}\n"));
+        }
     }
     let mut rows: Vec<Row> =
         left.iter().enumerate().map(|(at, survivor)| row(survivor, chosen == Some(at))).collect();
@@ -162,12 +160,18 @@ pub(crate) async fn apply(context: Context) -> Done {
     if let Some(unclear) = rivals::check(&context, &survivor).await? {
         return Err(unclear);
     }
-    lacks::report(&context, &survivor).await;
+    let comparison = lacks::report(&context, &survivor).await;
+    comparison.check_accepted(&context, &survivor)?;
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let raised_by = if context.flags.get(flag::KEEP_REVISIONS) { 0 } else { RAISED_BY };
-    let aside = renewal.run(&format!("recovered-{}", since.as_nanos()), raised_by)?;
+    let (newest, written) = comparison.newest;
+    let raise = || {
+        backup::raised_revision(newest, written, backup::clock())
+            .ok_or_else(|| Failed::misused("revisions would overflow").next("--keep-revisions"))
+    };
+    let raised_to = (!context.flags.get(flag::KEEP_REVISIONS)).then(raise).transpose()?;
+    let aside = renewal.run(&format!("recovered-{}", since.as_nanos()), raised_to)?;
     let aside: Vec<String> = aside.iter().map(|path| path.display().to_string()).collect();
-    let revision = survivor.revision + i64::try_from(raised_by).unwrap_or_default();
+    let revision = raised_to.unwrap_or(survivor.revision);
     let mut goal = Goal::new();
     if let Err(left) = renewal.verify(revision, key.as_ref()) {
         let aside = aside.join(" and ");

@@ -1,8 +1,8 @@
 //! Advice that the user pastes must reach the cluster that it is about, whatever the shell's defaults are by then.
 
-use advice::{Advice, Cluster, advice};
+use advice::{Advice, Cluster, Command, advice};
 use client::Reason;
-use cmdline::{Flags, value_of, variable_name};
+use cmdline::{Flags, Kind, value_of, variable_name};
 use doctor::Finding;
 
 use super::{
@@ -72,6 +72,29 @@ impl Context {
     /// The text of a command or an advice, for this cluster.
     pub(crate) fn suggest(&self, advice: impl Into<Advice>) -> String {
         advice.into().render(&self.cluster)
+    }
+
+    /// The command `name` as it was typed, without secrets. The flags in `changes` get these values; one that takes none, "true".
+    pub(crate) fn retyped(&self, name: &str, changes: &[(&str, &str)]) -> String {
+        let mut line = name.to_owned();
+        for entry in self.flags.iter() {
+            let name = entry.flag.name;
+            let values = match changes.iter().find(|(changed, _)| *changed == name) {
+                Some((_, value)) => vec![*value],
+                None if self.from_variables.contains(&name) || name == flag::PASSWORD.0 => continue,
+                None => entry.given.iter().map(String::as_str).collect(),
+            };
+            line.extend(values.into_iter().map(|value| match name {
+                _ if entry.flag.kind == Kind::Bool && value == "true" => format!(" --{name}"),
+                "user" => format!(" --user={}", output::quoted(value.split(':').next().unwrap_or_default())),
+                "encryption-key-command" => format!(" --{name}=COMMAND"),
+                _ => format!(" --{name}={}", output::quoted(value)),
+            }));
+        }
+        line.extend(self.args.iter().any(|arg| arg.starts_with('-')).then_some(" --"));
+        line.extend(self.args.iter().map(|arg| format!(" {}", output::quoted(arg))));
+        // What was not typed stays as it is: a restore takes `--certs-dir` as a flag for something else than as a variable.
+        Command::new(line).render(&Cluster::default())
     }
 
     /// Writes a note or a warning with commands in it to standard error.

@@ -96,7 +96,7 @@ static GET: Command<Run> = Command {
     name: "get",
     usage: "FILE",
     short: "Copy a full backup to a file that every etcdutl can restore",
-    example: "  mainstay backup get --from s3://backups/one --key-file key.txt snapshot.db\n  etcdutl snapshot restore snapshot.db --data-dir restored",
+    example: "  mainstay backup get --from s3://backups/one --key-file key.txt snapshot.db\n  mainstay restore --from snapshot.db --data-dir restored",
     flags: &[
         FROM,
         OR_TO,

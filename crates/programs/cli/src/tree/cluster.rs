@@ -189,7 +189,7 @@ pub(super) static COMPACT: Command<Run> = Command {
     group: CLUSTER,
     flags: &[
         flag::KEEP_COUNT.help("number of revisions to keep, for watches and reads of older revisions"),
-        flag::ACCEPT_LOSS.help("also remove revisions that the members' backup still lacks"),
+        flag::ACCEPT_LOSS.help("also remove revisions that a backup still lacks"),
         DRY_RUN,
         YES,
     ],

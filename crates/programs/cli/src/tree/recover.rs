@@ -51,6 +51,7 @@ static APPLY: Command<Run> = Command {
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,
         encryption::KEY_TIMEOUT,
+        flag::ACCEPT_LOSS.help("go on although the backup is newer than the survivor, or entries of its log are lost"),
         flag::KEEP_REVISIONS.help("continue at the survivor's revision; watchers and caches that have seen later revisions will not notice the recovery"),
     ],
     positional: Positional::Exactly(1),

@@ -60,7 +60,7 @@ pub(super) fn salvage(
             _ => "its first entries are gone".into(),
         };
         return Err(Failure::new(format!(
-            "{} {lack}, and cannot be rebuilt from the log: {reason}. Nothing was changed. Put back a copy of this member's database, even an old one, and try again. Or move the directory away, and restore a backup (`mainstay restore --from BACKUP --data-dir {dir}`) or a snapshot (`etcdutl snapshot restore FILE --data-dir {dir}`)",
+            "{} {lack}, and cannot be rebuilt from the log: {reason}. Nothing was changed. Put back a copy of this member's database, even an old one, and try again. Or move the directory away, and restore a backup or a snapshot file: `mainstay restore --from BACKUP --data-dir {dir}`",
             path.display(),
             dir = shell_path(&member.data_dir)
         )));

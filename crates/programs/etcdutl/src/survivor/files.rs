@@ -134,6 +134,7 @@ impl Files {
             written: last_written(&self.member.wal_dir()).unwrap_or_default(),
             claims: claims(&state),
             backups: backups(&state),
+            uses: snapshots::Uses::of(|prefix| has_prefix(&state, prefix)),
             damage: self.damage.why.clone(),
             dropped: self.damage.dropped,
             complete: self.damage.dropped == 0 && !self.damage.is_end_unknown,
@@ -149,6 +150,11 @@ fn claims(state: &State) -> u64 {
     let leases = state.leases();
     let leased = leases.iter().flat_map(|lease| leases.keys(lease.id));
     leased.filter(|key| Class::of(key, true) == Class::Claim).count() as u64
+}
+
+fn has_prefix(state: &State, prefix: &str) -> bool {
+    let range = KeyRange::new(prefix.to_owned(), [prefix.as_bytes(), b"\xff"].concat());
+    state.store().range(&range, 0, 1, Keys::Skip).is_ok_and(|listing| !listing.rows.is_empty())
 }
 
 /// Reads the keys of docs/format/backup.md. Rows that cannot be read are left out: the recovery then says that it could

@@ -19,11 +19,10 @@ use rustix::{
     io::Errno,
 };
 use snapshots::{
-    Failure, Key, LocalFile, NewMember,
+    Failure, Key, LocalFile, NewMember, StagingDir,
     dbfile::{self, For, text_of},
 };
 use state::State;
-use types::{Revision, bucket};
 use vfs::{Disk, File, RealDisk};
 
 use super::{
@@ -80,27 +79,39 @@ impl Renewal {
     }
 
     /// Creates the new cluster. Its ids are derived from `token`, which must not have been used for another
-    /// cluster. `raised_by` is added to the last revision, and all earlier revisions count as compacted. If
-    /// it is 0, revisions are unchanged. Returns the paths of the old files.
+    /// cluster. With `raised_to`, it begins at that revision, and all earlier revisions count as compacted. Returns the
+    /// paths of the old files.
     ///
     /// # Errors
     /// When a file cannot be written. The old files are then still in place, unless only the last sync has failed.
-    pub fn run(&mut self, token: &str, raised_by: u64) -> Result<Vec<PathBuf>, Failure> {
+    pub fn run(&mut self, token: &str, raised_to: Option<i64>) -> Result<Vec<PathBuf>, Failure> {
+        let staging = StagingDir::new(self.files.member.data_dir.join(STAGING_DIR))?;
+        let aside = self.replace(staging.path(), token, raised_to);
+        // Without the old `member` directory, the next start explains how to continue with the new one.
+        if !self.files.member.data_dir.join("member").exists() {
+            staging.keep();
+        }
+        aside
+    }
+
+    fn replace(
+        &mut self,
+        staging: &Path,
+        token: &str,
+        raised_to: Option<i64>,
+    ) -> Result<Vec<PathBuf>, Failure> {
         let node::Config { data_dir, wal_dir, .. } = &self.files.member;
-        let staging = StagingDir::new(data_dir)?;
-        let member = self.member(&staging.0, token);
-        let database = member.file(staging.0.join("db"));
+        let member = self.member(staging, token);
+        let database = member.file(staging.join("db"));
         match &self.files.database {
             Some(path) => copy(path, &database.path)?,
             None => drop(database::create(&database)?),
         }
         catch_up(&database, &self.files)?;
-        // A restore counts from the last row, which can be older than the revision, or absent.
-        let behind = u64::try_from(self.survivor.revision - last_row(&database)?).unwrap_or(0);
-        member.start_from(&database, if raised_by == 0 { 0 } else { raised_by.saturating_add(behind) })?;
+        member.start_from(&database, None, raised_to)?;
         self.new_lock = database::lock(&node::Config::new("", &member.data_dir))?;
         let member_dir = data_dir.join("member");
-        let renew = || exchange(&staging.0.join("new/member"), &member_dir);
+        let renew = || exchange(&staging.join("new/member"), &member_dir);
         let aside = match wal_dir {
             None => vec![renew()?],
             // The log is swapped first, because a server refuses to start while the log does not match the database.
@@ -165,32 +176,6 @@ impl Renewal {
     }
 }
 
-/// See [`STAGING_DIR`].
-struct StagingDir(PathBuf);
-
-impl StagingDir {
-    fn new(data_dir: &Path) -> Result<StagingDir, Failure> {
-        let path = data_dir.join(STAGING_DIR);
-        let failed = |error: io::Error| Failure::new(path_error("mkdir", &path, &error));
-        match fs::remove_dir_all(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-            _ => {}
-        }
-        RealDisk.create_dir_all(&path).map_err(failed)?;
-        Ok(StagingDir(path))
-    }
-}
-
-impl Drop for StagingDir {
-    fn drop(&mut self) {
-        // If the data directory has no `member` directory, the new one in the staging directory must be kept.
-        if self.0.with_file_name("member").exists() {
-            // If this fails, the next run removes it.
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
-}
-
 fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     fs::copy(from, to).map(drop).map_err(|error| {
         let what = path_error("copy to", to, &error);
@@ -212,16 +197,6 @@ pub(super) fn catch_up(database: &LocalFile, files: &Files) -> Result<(), Failur
         if state.dirty_writes() < COMMIT_WRITES { Ok(()) } else { commit(state, &mut db) }
     })?;
     if state.is_dirty() { commit(&mut state, &mut db) } else { Ok(()) }
-}
-
-/// The revision of the last row; 0 if there is none.
-fn last_row(database: &LocalFile) -> Result<i64, Failure> {
-    let failed = |error: bolt::BoltError| Failure::new(text_of(&error));
-    let db = dbfile::open(database, For::ReadingCopy, None)?;
-    let mut cursor = db.snapshot().cursor(bucket::KEY).map_err(failed)?;
-    cursor.seek_last().map_err(failed)?;
-    let last = cursor.prev().map_err(failed)?;
-    Ok(last.and_then(|(key, _)| Revision::decode(&key)).map_or(0, |(revision, _)| revision.main))
 }
 
 fn commit(state: &mut State, db: &mut Db) -> Result<(), Failure> {

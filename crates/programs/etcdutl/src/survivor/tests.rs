@@ -54,7 +54,7 @@ fn member(dir: &Path, name: &str) -> PathBuf {
         initial_cluster_token: "old".to_owned(),
         keys: None,
     };
-    member.start_from(&member.file(database), 0).unwrap();
+    member.start_from(&member.file(database), None, None).unwrap();
     data_dir
 }
 
@@ -115,7 +115,8 @@ fn a_new_cluster_has_all_that_the_survivor_had() {
 
     let old = Survivor::read(&m1, None, None).unwrap();
     let before = fs::read(m1.join("member/snap/db")).unwrap();
-    let aside = Renewal::of(&m1, None, &old.state, None).unwrap().run("new", 1000).unwrap();
+    let aside =
+        Renewal::of(&m1, None, &old.state, None).unwrap().run("new", Some(old.revision + 1000)).unwrap();
     assert_eq!(aside, [m1.join("member.lost-1")]);
     assert_eq!(fs::read(m1.join("member.lost-1/snap/db")).unwrap(), before);
     let new = Survivor::read(&m1, None, None).unwrap();
@@ -167,7 +168,7 @@ fn a_removed_member_is_recovered_under_its_name() {
         }
         let old = Survivor::read(&m2, None, None).unwrap();
         assert!(old.itself().unwrap().outside && old.written > 0, "{old:?}");
-        Renewal::of(&m2, None, &old.state, None).unwrap().run("new", 0).unwrap();
+        Renewal::of(&m2, None, &old.state, None).unwrap().run("new", None).unwrap();
         let new = Survivor::read(&m2, None, None).unwrap();
         assert_eq!((new.keys, new.members.len(), new.name.as_str()), (1, 1, "m2"));
         let own = new.itself().unwrap();
@@ -189,7 +190,7 @@ fn a_database_that_is_ahead_of_its_log_is_recovered() {
     fs::write(&segment, before).unwrap();
     let old = Survivor::read(&m1, None, None).unwrap();
     assert_eq!((old.keys, old.last(), old.damage.as_str()), (2, (2, 5), "its log ends before its database"));
-    Renewal::of(&m1, None, &old.state, None).unwrap().run("new", 0).unwrap();
+    Renewal::of(&m1, None, &old.state, None).unwrap().run("new", None).unwrap();
     assert_eq!(Survivor::read(&m1, None, None).unwrap().keys, 2);
     // Nothing shows which member this database belongs to.
     fs::remove_dir_all(stranger.join("member/wal")).unwrap();
@@ -210,7 +211,7 @@ fn a_new_cluster_has_no_alarms_of_old_members_and_knows_their_ids() {
     assert_eq!(state().alarms(AlarmType::None).count(), 1);
     for token in ["new", "newer"] {
         let old = Survivor::read(&m1, None, None).unwrap();
-        Renewal::of(&m1, None, &old.state, None).unwrap().run(token, 0).unwrap();
+        Renewal::of(&m1, None, &old.state, None).unwrap().run(token, None).unwrap();
         assert_eq!(state().alarms(AlarmType::None).count(), 0);
         assert!(ids.iter().all(|id| state().cluster().is_removed(*id)));
     }
@@ -226,7 +227,7 @@ fn a_failure_leaves_the_old_log_with_the_old_database() {
     let old = Survivor::read(&m1, wal_dir, None).unwrap();
     // The name appears to be unused, but no directory can be renamed to it.
     std::os::unix::fs::symlink("absent", m1.join("member.lost-1")).unwrap();
-    let failed = Renewal::of(&m1, wal_dir, &old.state, None).unwrap().run("new", 0).unwrap_err();
+    let failed = Renewal::of(&m1, wal_dir, &old.state, None).unwrap().run("new", None).unwrap_err();
     assert!(failed.text.starts_with("rename "), "{failed}");
     let now = Survivor::read(&m1, wal_dir, None).unwrap();
     assert_eq!((now.state, now.cluster), (old.state, old.cluster));
@@ -262,7 +263,7 @@ fn an_interrupted_exchange_is_explained() {
     let old = Survivor::read(&m1, Some(&log), None).unwrap();
     // The path does not end with the name of the directory.
     fs::create_dir(log.join("x")).unwrap();
-    Renewal::of(&m1, Some(&log.join("x/..")), &old.state, None).unwrap().run("new", 0).unwrap();
+    Renewal::of(&m1, Some(&log.join("x/..")), &old.state, None).unwrap().run("new", None).unwrap();
     assert!(old_log.join("x").exists());
 
     // Recreates the directories as they would be after a power loss between the two swaps.
@@ -305,7 +306,7 @@ fn a_renewal_is_verified_by_opening_the_directory() {
     let old = Survivor::read(&m1, None, None).unwrap();
     let mut renewal = Renewal::of(&m1, None, &old.state, None).unwrap();
     assert!(renewal.verify(old.revision, None).unwrap_err().contains("does not hold a new cluster"));
-    renewal.run("new", 1000).unwrap();
+    renewal.run("new", Some(old.revision + 1000)).unwrap();
     // The database had no row, so the revision cannot be counted from the last one.
     assert_eq!(renewal.verify(old.revision + 1000, None), Ok(()));
     let database = m1.join("member/snap/db");

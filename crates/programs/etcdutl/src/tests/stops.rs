@@ -102,7 +102,6 @@ fn stop_everywhere(is_there: bool, wal_dir: &str) {
         let log = PathBuf::from(restore.wal_dir());
         if log.exists() {
             refused += 1;
-            assert!(restore.run(None, Log::Silent).is_err(), "stopped at {stop}: restored over a log");
             let config = crate::data_dir::member(&data_dir, Some(&log));
             // The first attempt to start also writes files.
             for _ in 0..2 {
@@ -111,20 +110,33 @@ fn stop_everywhere(is_there: bool, wal_dir: &str) {
             }
         } else {
             undone += 1;
-            let seen = if is_there { data_dir.join("member") } else { data_dir };
+            let seen = if is_there { data_dir.join("member") } else { data_dir.clone() };
             assert!(!seen.exists(), "stopped at {stop}: it looks like a member's");
-            restore.run(None, Log::Silent).unwrap();
         }
+        restore.run(None, Log::Silent).unwrap_or_else(|error| panic!("stopped at {stop}: {error}"));
+        assert!(!log.join("restore.tmp").exists() && data_dir.join("member/snap/db").exists());
+        assert!(restore.run(None, Log::Silent).is_err(), "a finished restore is replaced");
     }
     assert!(undone > 3 && refused > 1, "{undone} stops before the log, {refused} behind it");
 }
 
 #[test]
-fn no_server_starts_after_an_interrupted_restore() {
+fn an_interrupted_restore_starts_no_server_and_can_be_repeated() {
     stop_everywhere(false, "");
     stop_everywhere(true, "");
     stop_everywhere(false, "log");
     stop_everywhere(true, "data/log");
+}
+
+#[test]
+fn a_repeated_restore_does_not_take_the_log_of_another_member() {
+    let bench = Bench::new();
+    let other = Restore { wal_dir: bench.text("log"), ..bench.restore("s.db", "other") };
+    other.run(None, Log::Silent).unwrap();
+    let interrupted = bench.restore("s.db", "data");
+    (0..).find(|stop| !restore_until(&interrupted, *stop) && bench.path("data").exists());
+    let refused = Restore { wal_dir: other.wal_dir, ..interrupted }.run(None, Log::Silent).unwrap_err();
+    assert!(refused.text.starts_with("wal-dir "), "{refused}");
 }
 
 #[test]

@@ -1,30 +1,32 @@
 //! A plan encoded as a single word, because a restore does not write to the backup. The restore of the first member
 //! prints the word, and the user passes it to the restores of the other members.
 
-use crate::{Horizon, LookAhead, Plan, Time};
+use crate::{FORMAT, Horizon, LookAhead, Plan, Time};
 
 /// The contents of the word. The member list is not included, but the word's checksum covers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Word {
-    pub(super) revision: i64,
-    pub(super) full_time: Time,
-    pub(super) users_time: Time,
-    pub(super) raised_to: Option<i64>,
+pub(in crate::restore) struct Word {
+    pub(in crate::restore) revision: i64,
+    pub(in crate::restore) full_time: Time,
+    pub(in crate::restore) users_time: Time,
+    pub(in crate::restore) raised_to: Option<i64>,
     /// The number from which the cluster token is derived.
-    pub(super) token: u64,
-    pub(super) look_ahead: Option<LookAhead>,
+    pub(in crate::restore) token: u64,
+    pub(in crate::restore) look_ahead: Option<LookAhead>,
+    /// See [`InPlan::lineage`](crate::restore::users::InPlan::lineage).
+    pub(in crate::restore) users_lineage: Option<u32>,
 }
 
 /// Separates the numbers. It never occurs in the names of plans that the first release stored.
 const SEPARATOR: char = '.';
 
 /// Whether a value of `--plan` is such a word, and not the name of a stored plan.
-pub(super) fn is_word(text: &str) -> bool {
+pub(in crate::restore) fn is_word(text: &str) -> bool {
     text.contains(SEPARATOR)
 }
 
 /// The members of `--initial-cluster`, in an order that does not depend on how they were typed.
-pub(super) fn members(cluster: &str) -> String {
+pub(in crate::restore) fn members(cluster: &str) -> String {
     let mut members: Vec<&str> = cluster.split(',').map(str::trim).collect();
     members.sort_unstable();
     members.join(",")
@@ -37,53 +39,76 @@ fn checksum(numbers: &str, cluster: &str, looks_ahead: bool) -> String {
 }
 
 impl Word {
-    pub(super) fn of(plan: &Plan, token: u64) -> Word {
+    /// Its token is 0.
+    pub(in crate::restore) fn of(plan: &Plan, users_lineage: Option<u32>) -> Word {
         let Plan { revision, full_time, users_time, raised_to, look_ahead, .. } = *plan;
         Word {
             revision,
             full_time,
             users_time: users_time.unwrap_or(full_time),
             raised_to,
-            token,
+            token: 0,
             look_ahead,
+            users_lineage,
         }
     }
 
-    pub(super) fn cluster_token(self) -> String {
+    /// The plan, without the lineage and the revision of its full backup.
+    pub(in crate::restore) fn plan(self, cluster: &str) -> Plan {
+        Plan {
+            format: FORMAT,
+            time: crate::clock(),
+            lineage: String::new(),
+            revision: self.revision,
+            full: self.revision,
+            full_time: self.full_time,
+            users_time: Some(self.users_time),
+            raised_to: self.raised_to,
+            look_ahead: self.look_ahead,
+            initial_cluster: cluster.to_owned(),
+            token: self.cluster_token(),
+        }
+    }
+
+    pub(in crate::restore) fn cluster_token(self) -> String {
         format!("restored-{:x}", self.token)
     }
 
-    pub(super) fn write(self, cluster: &str) -> String {
-        let Word { revision, full_time, users_time, raised_to, token, look_ahead } = self;
+    pub(in crate::restore) fn write(self, cluster: &str) -> String {
+        let Word { revision, full_time, users_time, raised_to, token, look_ahead, users_lineage } = self;
         let mut numbers =
             format!("{revision}.{:x}.{:x}.{:x}.{token:x}", full_time.0, users_time.0, raised_to.unwrap_or(0));
         if let Some(LookAhead { horizon: Horizon { lineage, revision, full_time }, digest }) = look_ahead {
             numbers.push_str(&format!(".{lineage:x}.{revision:x}.{:x}.{digest:x}", full_time.0));
         }
+        numbers.extend(users_lineage.map(|lineage| format!(".{lineage:x}")));
         format!("{numbers}.{}", checksum(&numbers, cluster, look_ahead.is_some()))
     }
 
     /// `None` if the word was altered, or was made for a different member list.
-    pub(super) fn read(text: &str, cluster: &str) -> Option<Word> {
+    pub(in crate::restore) fn read(text: &str, cluster: &str) -> Option<Word> {
         let (numbers, sum) = text.trim().rsplit_once(SEPARATOR)?;
         let mut parts = numbers.split(SEPARATOR);
         let revision = parts.next()?.parse().ok()?;
-        let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-        let full_time = Time(number()?);
-        let users_time = Time(number()?);
-        let raised_to = Some(i64::try_from(number()?).ok()?).filter(|to| *to != 0);
-        let token = number()?;
-        let look_ahead = match number() {
-            None => None,
-            Some(lineage) => {
-                let lineage = u32::try_from(lineage).ok()?;
-                let horizon =
-                    Horizon { lineage, revision: i64::try_from(number()?).ok()?, full_time: Time(number()?) };
-                Some(LookAhead { horizon, digest: number()? })
+        let rest: Vec<u64> = parts.map(|part| u64::from_str_radix(part, 16).ok()).collect::<Option<_>>()?;
+        let (&[full_time, users_time, raised_to, token], rest) = rest.split_first_chunk()?;
+        let (look_ahead, rest) = match rest.split_first_chunk() {
+            None => (None, rest),
+            Some((&[lineage, revision, full_time, digest], rest)) => {
+                let (lineage, revision) = (lineage.try_into().ok()?, revision.try_into().ok()?);
+                let horizon = Horizon { lineage, revision, full_time: Time(full_time) };
+                (Some(LookAhead { horizon, digest }), rest)
             }
         };
-        let is_intact = parts.next().is_none() && sum == checksum(numbers, cluster, look_ahead.is_some());
-        is_intact.then_some(Word { revision, full_time, users_time, raised_to, token, look_ahead })
+        let users_lineage = match *rest {
+            [] => None,
+            [lineage] => Some(lineage.try_into().ok()?),
+            _ => return None,
+        };
+        let raised_to = Some(i64::try_from(raised_to).ok()?).filter(|to| *to != 0);
+        let (full_time, users_time) = (Time(full_time), Time(users_time));
+        let word = Word { revision, full_time, users_time, raised_to, token, look_ahead, users_lineage };
+        (sum == checksum(numbers, cluster, look_ahead.is_some())).then_some(word)
     }
 }
 
@@ -94,12 +119,15 @@ mod tests {
     #[test]
     fn a_word_holds_only_as_it_was_printed_and_for_the_same_members() {
         let horizon = Horizon { lineage: 2, revision: 50, full_time: Time(11) };
-        holds(None);
-        holds(Some(LookAhead { horizon, digest: 0xfeed }));
+        for users_lineage in [None, Some(3)] {
+            holds(None, users_lineage);
+            holds(Some(LookAhead { horizon, digest: 0xfeed }), users_lineage);
+        }
     }
 
-    fn holds(look_ahead: Option<LookAhead>) {
+    fn holds(look_ahead: Option<LookAhead>, users_lineage: Option<u32>) {
         let word = Word {
+            users_lineage,
             look_ahead,
             revision: 42,
             full_time: Time(7),

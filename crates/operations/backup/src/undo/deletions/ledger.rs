@@ -76,7 +76,7 @@ impl<'a> Ledger<'a> {
                 let is_restore = last - first > RAISED_BY / 2;
                 self.is_new_lineage &= !is_restore;
                 self.forget_unrelated();
-                if !is_restore || last - RAISED_BY >= first {
+                if !is_restore || !crate::decide::jump::is_jump(first, last) {
                     self.found.is_behind = self.stored_until > 0;
                     self.gaps.push((first, last));
                 }

@@ -76,7 +76,7 @@ fn the_steps_of_a_script_are_one_deletion_and_nothing_else_is() {
 
 #[test]
 fn deletions_reach_across_a_restore_and_not_across_other_lineages() {
-    let raised = RAISED_BY + 3;
+    let raised = RAISED_BY + 2_500_003;
     let lineages = |gap: Option<i64>, after| {
         let gap = gap.map(|last| Event::Gap { first: 4, last });
         let begins = [Event::Lineage("2".into())].into_iter().chain(gap).collect();

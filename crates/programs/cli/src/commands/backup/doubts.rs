@@ -1,20 +1,35 @@
-//! What is in doubt about a cluster that `restore` or `recover` makes from earlier data. Both report it in the same words.
+//! What a command cannot know about a cluster that it makes from earlier data, and how it looks for newer data. A loss that
+//! it can see is no warning, but a refusal: [`Failed::in_doubt`].
+
+use std::time::Duration;
 
 use advice::{Advice, advice, mainstay};
+use backup::{Access, Archive, Target};
+use tokio::{sync::oneshot, time::timeout};
 
-use crate::{context::Context, output::count};
+use super::own;
+use crate::{
+    context::Context,
+    fail::{Done, Failed},
+    output::count,
+};
 
-/// See the module.
+/// A file server that is lost with the cluster must not hold up a command.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The step after the start of a cluster with Kubernetes' keys.
+pub(in crate::commands) const RESTART_KUBERNETES: &str =
+    "once it serves, restart Kubernetes' API servers, so that they reconnect and drop their caches\n";
+
+/// `restore` and `recover` report these in the same words.
 #[derive(Debug, Default)]
 pub(in crate::commands) struct Doubts {
-    /// Sentences about newer data that exists elsewhere, or may exist.
+    /// Sentences about newer data that may exist.
     pub(in crate::commands) newer: Vec<Advice>,
     /// The number of keys with a lease, and what is known of them.
     pub(in crate::commands) leased: Option<(u64, String)>,
-    /// For a cluster with certificates, the point after which revocations are not known.
+    /// For a cluster that has revoked certificates, the point after which revocations are not known.
     pub(in crate::commands) revoked_after: Option<String>,
-    /// Whether users, roles or permissions are known to have changed later.
-    pub(in crate::commands) has_later_users: bool,
 }
 
 impl Doubts {
@@ -34,12 +49,6 @@ impl Doubts {
                 mainstay!("lease list")
             ));
         }
-        if self.has_later_users {
-            warnings.push(Advice::from(
-                "users, roles or permissions were changed later, and the new cluster lacks these changes: a user that was \
-                 deleted, or a role that was taken away, is back. Check them before clients connect",
-            ));
-        }
         if let Some(end) = &self.revoked_after {
             warnings.push(advice!(
                 "certificates that were revoked after {end} may work again: once the cluster runs, run `{}` where ca.key \
@@ -49,6 +58,28 @@ impl Doubts {
         }
         warnings
     }
+}
+
+/// Lists a location that a cluster's keys name, and passes it to `look`. Also returns it in the form of `--from`.
+pub(in crate::commands) async fn in_backup<T: Send + 'static>(
+    context: &Context,
+    url: &str,
+    look: impl FnOnce(&Archive) -> T + Send + 'static,
+) -> Done<(String, T)> {
+    let access =
+        Access { instance_credentials: context.named().is_some_and(|entry| entry.instance_credentials) };
+    let url = url.to_owned();
+    let read = move || -> Done<(String, T)> {
+        let (location, target) = own::located(&url, |location| Ok(Target::open_with(location, access)?))?;
+        Ok((location.to_owned(), look(&Archive::read(&target)?)))
+    };
+    // The runtime would wait for a blocking task of its own at the end.
+    let (sender, receiver) = oneshot::channel();
+    std::thread::Builder::new()
+        .spawn(move || drop(sender.send(read())))
+        .map_err(|error| Failed::new(error.to_string()))?;
+    let answer = timeout(BACKUP_TIMEOUT, receiver).await.ok().and_then(Result::ok);
+    answer.ok_or_else(|| Failed::new("it does not answer"))?
 }
 
 #[cfg(test)]
@@ -62,10 +93,8 @@ mod tests {
             newer: vec!["the backup is newer".into()],
             leased: Some((2, "as at revision 5".to_owned())),
             revoked_after: Some("revision 5".to_owned()),
-            has_later_users: true,
         };
-        let parts =
-            ["is newer", "2 keys with a lease, as at revision 5", "users, roles", "revoked after revision 5"];
+        let parts = ["is newer", "2 keys with a lease, as at revision 5", "revoked after revision 5"];
         assert_eq!(all.warnings().len(), parts.len());
         assert!(
             all.warnings()

@@ -100,7 +100,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let target = target(&context)?;
     let key = DrillKey::of(&context)?;
     let mut scratch = scratch(&context)?;
-    let shown = prove(&target, &key, &mut scratch).await;
+    let shown = prove(&context, &target, &key, &mut scratch).await;
     let data_dir = scratch.path.join(DATA_DIR);
     drop(scratch);
     // A usage error, such as a missing flag, is not recorded as a failed drill.
@@ -164,7 +164,7 @@ fn print(context: &Context, shown: Shown, coverage: &Coverage) -> Done {
     let quota = match restored.quota {
         Some(quota @ 1..) => format!("with the cluster's quota of {}", output::size(quota)),
         Some(_) => "without a quota, like the cluster".to_owned(),
-        None => "without a quota: the backup does not record the cluster's".to_owned(),
+        None => "without a quota: --endpoints lets the drill ask the cluster for its own".to_owned(),
     };
     let writes = match writes {
         Writes::Accepted => format!("the member has accepted a write, {quota}"),
@@ -199,7 +199,7 @@ fn note(target: &Target, shown: &Done<Shown>) {
 }
 
 /// Restores the newest state, and starts a member with it.
-async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<Shown> {
+async fn prove(context: &Context, target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<Shown> {
     let [clients, peers] =
         ["client", "peer"].map(|name| format!("unix://{}", scratch.sockets.join(name).display()));
     let data_dir = scratch.path.join(DATA_DIR);
@@ -210,6 +210,9 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
         // Revision numbers are not raised, so that the hashes can be compared with those of the cluster.
         keep_revisions: true,
         exact: true,
+        users: None,
+        // A loss fails the drill afterwards, with all that the backup lacks.
+        accept_loss: true,
         plan: None,
         member: NewMember {
             name: NAME.to_owned(),
@@ -225,15 +228,31 @@ async fn prove(target: &Target, key: &DrillKey, scratch: &mut Scratch) -> Done<S
         .map_err(|failure| Failed::misused(failure.text))?,
     };
     let begun = Instant::now();
-    let restored = backup::restore(&restore, &|line| output::eprint_text(&format!("{line}\n")))?;
+    let mut restored = backup::restore(&restore, &|line| output::eprint_text(&format!("{line}\n")))?;
     let built = begun.elapsed();
+    restored.quota = current_quota(context, &restored).await;
+    let begun = Instant::now();
     output::eprint_text("starting a member on the restored data\n");
     scratch.member = Some(start(&data_dir, &clients, &peers, &scratch.path, key, restored.quota)?);
     let Served { keys, writes } = ask(scratch, &clients, &restored).await?;
     if keys != restored.keys {
         return Err(Failed::new(format!("the member has {keys} keys, but the backup has {}", restored.keys)));
     }
-    Ok(Shown { restored, keys, writes, built, served: begun.elapsed() })
+    Ok(Shown { restored, keys, writes, built, served: built + begun.elapsed() })
+}
+
+/// The quota that the restored state's cluster has now, if the command names that cluster. A backup only knows the quota
+/// at the time of its last full backup.
+async fn current_quota(context: &Context, restored: &Restored) -> Option<i64> {
+    let is_named = context.named().is_some()
+        || context.flags.changed(flag::ENDPOINTS)
+        || !context.is_typed(flag::FROM) && !context.is_typed(flag::TO);
+    if !is_named {
+        return None;
+    }
+    let status = context.connect().await.ok()?.status(pb::StatusRequest {}).await.ok()?;
+    let is_own = restored.plan.lineage.ends_with(&format!("-{:016x}", status.header?.cluster_id));
+    Some(status.db_size_quota).filter(|quota| is_own && *quota != 0)
 }
 
 fn start(
@@ -285,8 +304,10 @@ struct Served {
 
 fn no_room(quota: Option<i64>) -> Failed {
     let quota = output::size(quota.unwrap_or_default());
-    Failed::new(format!("the restored member refuses writes: its database fills the cluster's quota of {quota}"))
-        .next("raise --quota-backend-bytes on all members, or delete keys; then take a full backup, which records the quota")
+    Failed::new(format!(
+        "the restored member refuses writes: its database fills the cluster's quota of {quota}"
+    ))
+    .next("raise --quota-backend-bytes on all members, or delete keys")
 }
 
 /// Waits for the member, compares its hash, and writes to it.

@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use advice::{Cluster, mainstay};
 use backup::Archive;
 use cmdline::words;
 use serde_json::json;
@@ -51,11 +52,11 @@ pub(crate) async fn run(context: Context) -> Done {
         vec![full.revision().to_string()],
     );
     let plain = format!(
-        "revision {}, from {}, {}\nrestore it:  etcdutl snapshot restore {} --data-dir DIRECTORY\n",
+        "revision {}, from {}, {}\nrestore it:  {}\n",
         full.revision(),
         full.time(),
         size(bytes(length)),
-        output::quoted(to)
+        mainstay!("restore --from {} --data-dir DIRECTORY", output::quoted(to)).render(&Cluster::default())
     );
     output::one(context.format, row, plain)
 }

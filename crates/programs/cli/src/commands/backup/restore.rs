@@ -1,16 +1,22 @@
-//! `restore`: makes the data directory of a member from a backup.
+//! `restore`: makes the data directory of a member from a backup or a snapshot file.
 
 mod amended;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use advice::{Advice, Cluster, local, mainstay};
-use backup::{Access, Amendment, Replaced, Restore, Restored};
-use cmdline::typed;
+use backup::{
+    Access, Amendment, Error, Replaced, Restore, RestoreDoubt, Restored, SnapshotRestore, Until, UsersChoice,
+};
+use cmdline::{typed, words};
 use serde_json::json;
-use snapshots::NewMember;
+use snapshots::{NewMember, Uses};
 
-use super::{access, bytes, certified, doubts::Doubts, past, side, span, target, until};
+use super::{
+    access, bytes, certified,
+    doubts::{Doubts, RESTART_KUBERNETES},
+    past, side, span, target, until,
+};
 use crate::{
     change::Goal,
     commands::encryption,
@@ -48,46 +54,39 @@ pub(crate) async fn run(context: Context) -> Done {
             .next("--name with one of the names before the = signs"));
     }
     let side = side(&context)?;
-    if Path::new(&text(flag::FROM)).is_file() {
-        let file = quoted(&text(flag::FROM));
-        return Err(Failed::misused(format!("{file} is a file, but a backup is a directory or a bucket"))
-            .next(format!(
-                "for a snapshot, `{}`",
-                local!("etcdutl snapshot restore {file} --data-dir DIRECTORY")
-            )));
+    let member = NewMember {
+        data_dir: text(flag::DATA_DIR),
+        wal_dir: text(flag::WAL_DIR),
+        advertise_peer_urls: urls,
+        initial_cluster_token: text(flag::INITIAL_CLUSTER_TOKEN),
+        name: name.clone(),
+        initial_cluster: cluster.clone(),
+        keys: None,
     }
-    let restore = Restore {
-        target: target(&context)?.on_side(side),
-        until: until(&context)?,
-        lineage: Some(text(flag::LINEAGE)).filter(|lineage| !lineage.is_empty()),
-        keep_revisions: context.flags.get(flag::KEEP_REVISIONS),
-        exact: context.flags.get(flag::EXACT),
-        plan: Some(text(flag::PLAN)).filter(|plan| !plan.is_empty()),
-        member: NewMember {
-            data_dir: text(flag::DATA_DIR),
-            wal_dir: text(flag::WAL_DIR),
-            advertise_peer_urls: urls,
-            initial_cluster_token: text(flag::INITIAL_CLUSTER_TOKEN),
-            name: name.clone(),
-            initial_cluster: cluster.clone(),
-            keys: None,
-        }
-        .encrypted(encryption::key(&context)?.as_ref())?,
-    };
+    .encrypted(encryption::key(&context)?.as_ref())?;
     let begun = std::time::Instant::now();
-    let restored = past::with_progress("restoring", |print| backup::restore(&restore, print))?;
-    past::with_progress("checking the directory", |_| check(&restored, &restore.member))?;
-    if let Some(doubt) = odd_place(&restore.member.data_dir, restore.target.directory()) {
+    let from = PathBuf::from(words::to_os(&text(flag::FROM)));
+    let is_snapshot = from.exists() && !from.is_dir();
+    let (restored, backup_dir) = if is_snapshot {
+        (from_snapshot(&context, from, &member)?, None)
+    } else {
+        from_backup(&context, side, &member)?
+    };
+    let uses = past::with_progress("checking the directory", |_| check(&restored, &member))?;
+    if let Some(doubt) = odd_place(&member.data_dir, backup_dir.as_deref()) {
         output::eprint_text(&format!("Warning: {doubt}\n"));
     }
     let unchanged = Amendment::default();
     let amendment = restored.amendment.as_ref().unwrap_or(&unchanged);
     let later = restored.amendment.as_ref();
+    // The first revocation may be among later changes that were not read.
+    let is_earlier = [flag::AT.0, flag::REVISION.0].iter().any(|name| context.flags.changed(*name));
+    let may_lack_all = cluster.contains("https://") && later.map_or(is_earlier, |later| later.is_partial);
+    let end = if is_snapshot { "the snapshot" } else { amended::end_of_revocations(later) };
     Doubts {
-        newer: Vec::from_iter(restored.replaced.filter(|_| restore.lineage.is_none()).map(of_successor)),
+        newer: Vec::from_iter(restored.replaced.filter(|_| text(flag::LINEAGE).is_empty()).map(of_successor)),
         leased: Some((restored.leased, amended::known_of_leases(restored.plan.revision, later))),
-        revoked_after: cluster.contains("https://").then(|| amended::end_of_revocations(later).to_owned()),
-        has_later_users: restored.has_later_users,
+        revoked_after: (uses.revocations || may_lack_all).then(|| end.to_owned()),
     }
     .print(&context);
     output::eprint_text(&amended::doubts(amendment));
@@ -115,12 +114,12 @@ pub(crate) async fn run(context: Context) -> Done {
         plain.push_str(&format!("it has every write until {until}\n"));
     }
     plain.push_str(&amended::text(amendment));
-    let wal_dir = &restore.member.wal_dir;
+    let wal_dir = &member.wal_dir;
     let wal_flag = if wal_dir.is_empty() { String::new() } else { format!(" --wal-dir {}", quoted(wal_dir)) };
     let start = local!(
         "server --name {} --data-dir {}{wal_flag}{certs_flag}{} ...",
         quoted(&name),
-        quoted(&restore.member.data_dir),
+        quoted(&member.data_dir),
         encryption::key_flags(&context)
     );
     plain.push_str(&format!("start it:  {start}\n"));
@@ -135,7 +134,83 @@ pub(crate) async fn run(context: Context) -> Done {
             encryption::key_flags(&context)
         ));
     }
+    plain.extend(uses.kubernetes.then_some(RESTART_KUBERNETES));
     output::one(context.format, row, plain)
+}
+
+/// Also returns the directory of the backup, unless that is in a bucket.
+fn from_backup(
+    context: &Context,
+    side: Option<usize>,
+    member: &NewMember,
+) -> Done<(Restored, Option<PathBuf>)> {
+    let text = |name: typed::Text| context.flags.get(name).to_owned();
+    let restore = Restore {
+        target: target(context)?.on_side(side),
+        until: until(context)?,
+        lineage: Some(text(flag::LINEAGE)).filter(|lineage| !lineage.is_empty()),
+        keep_revisions: context.flags.get(flag::KEEP_REVISIONS),
+        exact: context.flags.get(flag::EXACT),
+        users: match context.flags.get(flag::USERS) {
+            "" => None,
+            "newest" => Some(UsersChoice::Newest),
+            "old" => Some(UsersChoice::Old),
+            other => return Err(Failed::misused(format!("--users must be newest or old, not {other:?}"))),
+        },
+        accept_loss: context.flags.get(flag::ACCEPT_LOSS),
+        plan: Some(text(flag::PLAN)).filter(|plan| !plan.is_empty()),
+        member: member.clone(),
+    };
+    let restored = past::with_progress("restoring", |print| backup::restore(&restore, print));
+    let restored = restored.map_err(|error| with_choices(context, restore.until, error))?;
+    Ok((restored, restore.target.directory().map(Path::to_owned)))
+}
+
+fn from_snapshot(context: &Context, file: PathBuf, member: &NewMember) -> Done<Restored> {
+    let flags = &context.flags;
+    let for_backups = [flag::AT.0, flag::REVISION.0, flag::LINEAGE.0, flag::SIDE.0, flag::USERS.0];
+    if let Some(name) = for_backups.into_iter().find(|name| flags.changed(*name)) {
+        return Err(Failed::misused(format!(
+            "--{name} is for backups: a snapshot file is restored as it is"
+        )));
+    }
+    let restore = SnapshotRestore {
+        file,
+        keep_revisions: flags.get(flag::KEEP_REVISIONS),
+        exact: flags.get(flag::EXACT),
+        accept_loss: flags.get(flag::ACCEPT_LOSS),
+        plan: Some(flags.get(flag::PLAN).to_owned()).filter(|plan| !plan.is_empty()),
+        member: member.clone(),
+    };
+    past::with_progress("restoring", |print| backup::restore_snapshot(&restore, print))
+        .map_err(|error| with_choices(context, Until::Newest, error))
+}
+
+/// Gives a doubt the command for each choice.
+fn with_choices(context: &Context, until: Until, error: Error) -> Failed {
+    let Error::Doubt(doubt) = error else { return error.into() };
+    // "10m ago" is another time when the command is repeated.
+    let at = if let Until::Time(time) = until { Some(crate::time::exact(time)) } else { None };
+    let with = |name, value| {
+        let changes = Vec::from_iter(at.iter().map(|at| (flag::AT.0, at.as_str())).chain([(name, value)]));
+        context.retyped("restore", &changes)
+    };
+    let accept = with(flag::ACCEPT_LOSS.0, "true");
+    let choices = match &doubt {
+        RestoreDoubt::LostChanges(_) => {
+            vec![("put back the missing files, if a copy has them; or, to do without those changes", accept)]
+        }
+        RestoreDoubt::LostUsers(_) => vec![("to go on, and check the users before clients connect", accept)],
+        RestoreDoubt::LaterUsers(_) => vec![
+            ("to keep the newest users, roles and permissions", with(flag::USERS.0, "newest")),
+            ("to take them back too, if their change was the mistake", with(flag::USERS.0, "old")),
+        ],
+        RestoreDoubt::LaterLog(dir) => vec![
+            ("to keep them", context.suggest(mainstay!("recover plan {}", quoted(dir)))),
+            ("to do without them", accept),
+        ],
+    };
+    Failed::in_doubt(&doubt.to_string(), choices)
 }
 
 /// Why the new data directory is probably not where it was meant to be.
@@ -161,9 +236,10 @@ fn of_successor(Replaced { lineage, until, has_returned }: Replaced) -> Advice {
 }
 
 /// Fails unless a member can start from the directory, with the state of the plan.
-fn check(restored: &Restored, member: &NewMember) -> Done {
+fn check(restored: &Restored, member: &NewMember) -> Done<Uses> {
     let mut goal = Goal::new();
-    if let Err(flaw) = restored.check(member) {
+    let checked = restored.check(member);
+    if let Err(flaw) = &checked {
         let dir = quoted(&member.data_dir);
         let and_log = if member.wal_dir.is_empty() { "" } else { " and the directory of its log" };
         goal.left(
@@ -171,7 +247,8 @@ fn check(restored: &Restored, member: &NewMember) -> Done {
             format!("do not start a member from it; remove it{and_log}, and restore again to another place"),
         );
     }
-    goal.reached()
+    goal.reached()?;
+    Ok(checked?)
 }
 
 #[cfg(test)]

@@ -2,25 +2,20 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    fs::{self, File},
     hash::{DefaultHasher, Hasher},
-    os::unix::fs::DirBuilderExt,
-    path::{Path, PathBuf},
 };
 
 use bolt::{BoltError, Db};
 use prost::Message;
 use proto::{leasepb, mvccpb::KeyValue};
 use snapshots::{
-    LocalFile, NewMember,
+    LocalFile, NewMember, StagingDir,
     dbfile::{self, For},
 };
 use types::{Revision, Write, bucket};
 
 use crate::fail::{Done, Failed};
 
-/// A restore takes a directory that has only such an entry for empty.
-const STAGING: &str = "migrate.restore.tmp";
 /// A commit follows after this many bytes. Rows arrive in no order of revisions, so each may change a page of its own.
 const BATCH_BYTES: usize = 64 << 20;
 const PAGE_BYTES: usize = 4096;
@@ -57,38 +52,14 @@ pub(super) struct Staged {
     dir: StagingDir,
 }
 
-/// Locked against a second copy, and removed when it is dropped.
-struct StagingDir {
-    path: PathBuf,
-    _lock: File,
-}
-
-impl Drop for StagingDir {
-    fn drop(&mut self) {
-        // If this fails, the next copy replaces the file.
-        let _ = fs::remove_dir_all(&self.path);
-    }
-}
-
 fn broken(error: BoltError) -> Failed {
     Failed::new(format!("not done: the new database: {}", dbfile::text_of(&error)))
 }
 
 impl Staged {
     pub(super) fn create(member: &NewMember) -> Done<Staged> {
-        let data_dir = Path::new(&member.data_dir);
-        // The file is moved later, and a directory that exists may be a file system of its own.
-        let path =
-            if data_dir.exists() { data_dir.join(STAGING) } else { data_dir.with_added_extension(STAGING) };
-        let made =
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&path).and_then(|()| File::open(&path));
-        let lock = made.map_err(|error| Failed::new(format!("cannot create {}: {error}", path.display())))?;
-        lock.try_lock()
-            .map_err(|_| Failed::new(format!("another copy is being made in {}", path.display())))?;
-        let file = member.file(path.join("db"));
-        let dir = StagingDir { path, _lock: lock };
-        // What an interrupted copy has left. If it stays, the verification fails.
-        let _ = fs::remove_file(&file.path);
+        let dir = member.stage()?;
+        let file = member.file(dir.path().join("db"));
         let mut db = dbfile::open_raw(&file, For::Writing, None).map_err(broken)?;
         bucket::ALL.into_iter().try_for_each(|name| db.create_bucket(name)).map_err(broken)?;
         Ok(Staged { db, file, rows: HashMap::new(), uncommitted_bytes: 0, dir })
@@ -118,7 +89,7 @@ impl Staged {
 
     /// Reads the file back, and makes the member's directory if it holds what is `expected`. Returns the file's size.
     pub(super) fn finish(self, member: &NewMember, expected: &Digest, raised_to: i64) -> Done<u64> {
-        let Staged { mut db, file, rows, dir: _dir, .. } = self;
+        let Staged { mut db, file, dir: _dir, .. } = self;
         db.commit().map_err(broken)?;
         let bytes = db.size();
         drop(db);
@@ -127,7 +98,7 @@ impl Staged {
                 Failed::new("not done: the new database differs from the source").next("another disk")
             );
         }
-        member.start_from(&file, raised_to.abs_diff(rows.into_keys().max().unwrap_or(0)))?;
+        member.start_from(&file, None, Some(raised_to))?;
         Ok(bytes)
     }
 }

@@ -7,7 +7,10 @@ use super::{
     judge::{Verdict, label, voters},
     source::Live,
 };
-use crate::output::{count, quoted};
+use crate::{
+    commands::backup::doubts::RESTART_KUBERNETES,
+    output::{count, quoted},
+};
 
 /// The plan as text. `key_flags` are the encryption key flags that the user passed.
 pub(super) fn text(
@@ -150,6 +153,9 @@ pub(super) fn after_apply(survivor: &Survivor, key_flags: &str) -> String {
         }
     }
     text.push_str("\nAdd their other flags, such as those for certificates.\n");
+    if survivor.uses.kubernetes {
+        text.push_str(&format!("Then, {RESTART_KUBERNETES}"));
+    }
     text
 }
 
