@@ -187,10 +187,15 @@ func (c *cluster) awaitBackup() {
 
 // restore makes a cluster of one machine from the backup, and starts it.
 func (c *cluster) restore(m *machine, flags ...string) result {
+	return c.restoreChoosing(m, nil, flags...)
+}
+
+// restoreChoosing answers a refusal with the printed command that has one of the `choices`.
+func (c *cluster) restoreChoosing(m *machine, choices []string, flags ...string) result {
 	c.wipe(m)
-	said := c.run(append([]string{
+	said := c.choose(c.run(append([]string{
 		"restore", "--from", c.location(), "--key-file", c.keyFile(), "--data-dir", m.data(), "--name", m.name, "--initial-cluster", m.alone(),
-	}, flags...)...)
+	}, flags...)...), choices...)
 	if said.err != nil {
 		c.fault("not-restored", "%s", said.text())
 	}
@@ -211,14 +216,23 @@ func (c *cluster) checkBackup() {
 	}
 }
 
-// accept takes the state after a recovery for the expected one, if the operator was told of its locks and revocations.
-func (c *cluster) accept(said result, found state) {
-	if found.holder != 0 && found.holder != c.expected.holder && !said.warns("lease") {
+// accept takes the state after a recovery for the expected one. A lock may return only if the operator chose the loss, or if
+// no command could know that it had changed hands, and this one said so.
+func (c *cluster) accept(said result, found state, isLastChangeLost bool) {
+	isChosen := said.chosen == acceptLoss
+	if found.holder != 0 && found.holder != c.expected.holder && !isChosen && !(isLastChangeLost && said.warns("lease")) {
 		c.fault("lock-unsaid", "the lock is back with lease %x, after it went to %x", found.holder, c.expected.holder)
 	}
-	if at := c.servesRevoked(); at != "" && !said.warns("cert", "sync") {
+	if at := c.servesRevoked(); at != "" && !(isChosen && said.warns("cert", "sync")) {
 		c.fault("revocation-unsaid", "a revoked certificate works at %s", at)
 	}
+	c.insist(func(ctx context.Context, k *harness.Client) error {
+		_, err := k.KV.Range(ctx, &pb.RangeRequest{Key: []byte(lockKey), Revision: c.reached})
+		if err == nil || strings.Contains(err.Error(), "future revision") {
+			c.fault("revision-reused", "a client of %s has seen revision %d, which is not compacted: %v", c.name, c.reached, err)
+		}
+		return ignoring("compacted", err)
+	})
 	if len(c.revoked) > 0 {
 		c.await("cert sync", func() error { return c.do("cert", "sync").err })
 	}

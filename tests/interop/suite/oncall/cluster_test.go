@@ -42,7 +42,9 @@ type cluster struct {
 	// fulls are the full backups that were seen.
 	fulls  []string
 	serial int
-	isFull bool
+	// reached is the highest revision that a client has seen.
+	reached int64
+	isFull  bool
 }
 
 type machine struct {
@@ -50,7 +52,9 @@ type machine struct {
 	port      int
 	process   *starter.Process
 	isHung    bool
-	client    *harness.Client
+	// lacksBackup starts it without the flags for the backup.
+	lacksBackup bool
+	client      *harness.Client
 }
 
 func (m *machine) isUp() bool        { return m.process != nil && m.process.Running() && !m.isHung }
@@ -169,7 +173,7 @@ func (c *cluster) start(m *machine, more ...string) {
 		"--listen-peer-urls=" + m.peerURL(), "--initial-advertise-peer-urls=" + m.peerURL(),
 		"--quota-backend-bytes=8388608", "--heartbeat-interval=250", "--election-timeout=2500",
 	}
-	if m != c.scratch {
+	if m != c.scratch && !m.lacksBackup {
 		args = append(args, "--backup-to="+c.location(), fmt.Sprint("--backup-keep=daily=7,last=", kept))
 		if m == c.spare {
 			// Its policy has no room for the cluster's backups.

@@ -183,7 +183,7 @@ func (c *cluster) rollBack(choice int) {
 			"--initial-cluster", c.founders, "--initial-advertise-peer-urls", m.peerURL())
 	}
 	c.mend(0)
-	c.expected = saved
+	c.expected, c.reached = saved, 0
 	maps.Copy(c.lastValues, saved.keys)
 	c.put("app/rolled-back")
 	c.checkBackup()
@@ -205,11 +205,19 @@ func (c *cluster) rejoin(first *machine) {
 
 var stateFlag = regexp.MustCompile(`--state (\S+)`)
 
-// recoverFrom follows the plan for a stopped member. The result has the warnings of the plan, before anything was done.
-func (c *cluster) recoverFrom(m *machine) (plan result, isApplied bool) {
-	plan = c.do("recover", "plan", m.data())
+// recoverFrom follows the plan for a stopped member, and answers a refusal with one of the `choices`.
+func (c *cluster) recoverFrom(m *machine, choices ...string) result {
+	plan := c.do("recover", "plan", m.data())
 	state := stateFlag.FindStringSubmatch(plan.stdout)
-	return plan, state != nil && c.do("recover", "apply", m.data(), "--state", state[1]).err == nil
+	if state == nil {
+		return result{err: fmt.Errorf("the plan has no recovery: %s", plan.text())}
+	}
+	said := c.choose(c.do("recover", "apply", m.data(), "--state", state[1]), choices...)
+	if said.chosen == "restore" && said.err == nil {
+		c.wipe(m)
+		c.must(os.Rename(m.data()+".restored", m.data()))
+	}
+	return said
 }
 
 // loseQuorum loses all members but one. That is the one that was down, if there is one: its machine was not in the fire.
@@ -223,9 +231,8 @@ func (c *cluster) loseQuorum(choice int) {
 		survivor = c.members[at]
 	}
 	c.killAll()
-	end := c.backupEnd()
-	said, isApplied := c.recoverFrom(survivor)
-	if !isApplied {
+	said := c.recoverFrom(survivor, []string{"restore", acceptLoss}[choice/3%2])
+	if said.err != nil {
 		c.fault("stuck", "the recovery is refused")
 	}
 	// The survivor may not be the member whose URL all have advertised.
@@ -233,11 +240,10 @@ func (c *cluster) loseQuorum(choice int) {
 	c.start(survivor)
 	c.rejoin(survivor)
 	found := c.observe()
-	if !maps.Equal(found.keys, c.expected.keys) && !said.warns("backup", fmt.Sprint(end.Last)) ||
-		!slices.Equal(found.users, c.expected.users) && !said.warns("backup") {
-		c.fault("lost-unsaid", "%s has %v, and its backup has %v at revision %d", c.name, found, c.expected, end.Last)
+	if !(maps.Equal(found.keys, c.expected.keys) && slices.Equal(found.users, c.expected.users)) && said.chosen != acceptLoss {
+		c.fault("lost-unsaid", "%s has %v, and its backup has %v", c.name, found, c.expected)
 	}
-	c.accept(said, found)
+	c.accept(said, found, false)
 }
 
 // loseCluster loses all members, right after a last change, and restores the newest state or that before a mistake.
@@ -250,6 +256,9 @@ func (c *cluster) loseCluster(choice int) {
 		c.awaitBackup()
 		flags = []string{"--revision", fmt.Sprint(c.header().Revision)}
 		c.put("app/mistake")
+		// The users of a revision are known only as exactly as the writer looks at them.
+		c.awaitBackup()
+		c.put("app/mistake")
 	}
 	c.awaitBackup()
 	[]action{(*cluster).handOverLock, (*cluster).changeUser, func(c *cluster, _ int) { c.put("app/last") }}[last](c, 0)
@@ -257,7 +266,11 @@ func (c *cluster) loseCluster(choice int) {
 		c.must(c.members[0].process.Stop(patience))
 	}
 	c.killAll()
-	said := c.restore(c.members[0], flags...)
+	var choices []string
+	if goesBack {
+		choices = []string{[]string{"--users=newest", "--users=old"}[choice/12%2]}
+	}
+	said := c.restoreChoosing(c.members[0], choices, flags...)
 	c.rejoin(c.members[0])
 	found := c.observe()
 	// A member that is killed takes the changes of its last second with it.
@@ -266,10 +279,11 @@ func (c *cluster) loseCluster(choice int) {
 		c.fault("lost-unsaid", "%s is restored with %v, from %v and then %v", c.name, found, stored, c.expected)
 	}
 	isLastChangeLost := !isStopped && slices.Equal(found.users, stored.users)
-	if !slices.Equal(found.users, c.expected.users) && !isLastChangeLost && !said.warns("users") {
+	isChosen := said.chosen == "--users=old" && slices.Equal(found.users, stored.users)
+	if !slices.Equal(found.users, c.expected.users) && !isLastChangeLost && !isChosen {
 		c.fault("users-unsaid", "%s is restored with %v instead of %v", c.name, found.users, c.expected.users)
 	}
-	c.accept(said, found)
+	c.accept(said, found, !isStopped)
 }
 
 // recoverHastily takes one stopped member for the last, while the others work.
@@ -280,7 +294,7 @@ func (c *cluster) recoverHastily(choice int) {
 	m := c.members[choice%2]
 	m.kill()
 	c.observe()
-	if _, isApplied := c.recoverFrom(m); isApplied {
+	if c.recoverFrom(m, acceptLoss).err == nil {
 		c.fault("two-clusters", "%s is recovered beside a cluster that works", m.name)
 	}
 	c.mend(0)

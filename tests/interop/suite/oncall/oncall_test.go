@@ -80,25 +80,32 @@ func TestDrawn(t *testing.T) {
 	}
 }
 
-// scripts have done harm with release 1.1.0, at the named check.
+// scripts have done harm. Those that name a check fail it with release 1.2.0.
 var scripts = []struct{ name, check, text string }{
 	{"stale-survivor", "lost-unsaid", "three lone; down prod 0; write prod 0; revoke prod 0; lose-quorum prod 0"},
-	{"practice-copy", "backup-taken", "lone lone; practise prod 0; outage prod 0"},
-	{"copy-in-outage", "backup-shrunk", "lone lone; back-up prod 2; practise-in-outage prod 0; undo prod 0; paste prod 0"},
-	{"earlier-deletions", "old-value", "lone lone; write prod 0; delete prod 0; write prod 1; delete prod 2; undo prod 1; paste prod 0"},
-	{"pasted-advice", "other-changed", "lone lone; rekey staging 0; paste staging 0"},
-	{"stale-lock", "lock-unsaid", "lone lone; lose-cluster prod 1"},
-	{"gate", "gate-false", "three lone; gate prod 3"},
-	{"hang", "revoked-works", "three lone; hang prod 0; revoke prod 0; mend prod 0"},
-	{"split-brain", "two-clusters", "three lone; refound prod 0"},
-	{"abandoned-users", "backup-differs", "lone lone; roll-back prod 0"},
-	{"last-user", "users-unsaid", "lone lone; lose-cluster prod 8"},
-	{"recovery-beside", "two-clusters", "one-url lone; recover-hastily prod 0"},
-	{"replaced-behind-one-url", "stuck", "one-url lone; wipe prod 0"},
-	{"retention", "backup-shrunk", "lone lone; back-up prod 7; prune prod 0"},
+	{"practice-copy", "", "lone lone; practise prod 0; outage prod 0"},
+	{"copy-in-outage", "", "lone lone; back-up prod 2; practise-in-outage prod 0; undo prod 0; paste prod 0"},
+	{"earlier-deletions", "", "lone lone; write prod 0; delete prod 0; write prod 1; delete prod 2; undo prod 1; paste prod 0"},
+	{"pasted-advice", "", "lone lone; rekey staging 0; paste staging 0"},
+	{"stale-lock", "", "lone lone; lose-cluster prod 1"},
+	{"gate", "", "three lone; gate prod 3"},
+	{"hang", "", "three lone; hang prod 0; revoke prod 0; mend prod 0"},
+	{"split-brain", "", "three lone; refound prod 0"},
+	{"abandoned-users", "", "lone lone; roll-back prod 0"},
+	{"last-user", "", "lone lone; lose-cluster prod 8"},
+	{"recovery-beside", "", "one-url lone; recover-hastily prod 0"},
+	{"replaced-behind-one-url", "", "one-url lone; wipe prod 0"},
+	{"retention", "", "lone lone; back-up prod 7; prune prod 0"},
+	{"accepted-loss", "lost-unsaid", "three lone; down prod 3; revoke prod 0; lose-quorum prod 3"},
+	{"deleted-user", "users-unsaid", "lone lone; lose-cluster prod 9"},
+	{"old-users", "users-unsaid", "lone lone; lose-cluster prod 21"},
+	{"second-restore", "revision-reused", "lone lone; restore-twice prod 0; restore-twice prod 0"},
+	{"restore-after-recovery", "revision-reused", "three lone; restore-twice prod 1; restore-twice prod 1"},
+	{"copied-database", "copy-stale", "lone lone; copy-db prod 0; copy-db prod 0; copy-db prod 1"},
 }
 
-// TestScripts passes if no script does harm. With ONCALL_HARMFUL, which names the binary of release 1.1.0, each must.
+// TestScripts passes if no script does harm. With ONCALL_HARMFUL, which names the binary of release 1.2.0, each
+// that names a check must fail it.
 func TestScripts(t *testing.T) {
 	if os.Getenv("ONCALL_CASES") == "" {
 		t.Skip("skipped: this runs in the step oncall of .ci/long")
@@ -110,6 +117,9 @@ func TestScripts(t *testing.T) {
 	t.Run("all", func(t *testing.T) {
 		for _, one := range scripts {
 			t.Run(one.name, func(t *testing.T) {
+				if harmful != "" && one.check == "" {
+					t.Skip("skipped: that release passes")
+				}
 				t.Parallel()
 				s, err := parse(one.text)
 				if err != nil {

@@ -69,3 +69,24 @@ func (c *cluster) paste(choice int) {
 	}
 	c.expected = c.observe()
 }
+
+const acceptLoss = "--accept-loss"
+
+var choiceText = regexp.MustCompile(`(?m)^ +mainstay (.+)$`)
+
+// choose runs the command of a refusal that has one of these words. Any other result stays as it is.
+func (c *cluster) choose(refusal result, choices ...string) result {
+	if refusal.err == nil {
+		return refusal
+	}
+	for _, choice := range choices {
+		for _, match := range choiceText.FindAllStringSubmatch(refusal.stderr, -1) {
+			if args, isLiteral := words(match[1]); isLiteral && slices.Contains(args, choice) {
+				said := c.run(args...)
+				said.chosen = choice
+				return said
+			}
+		}
+	}
+	return refusal
+}

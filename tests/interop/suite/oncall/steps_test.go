@@ -52,6 +52,8 @@ var kinds = []struct {
 	{"roll-back", 2, 1, writing(whole((*cluster).rollBack))},
 	{"lose-quorum", 3, 3, writing((*cluster).loseQuorum)},
 	{"lose-cluster", 2, 1, writing((*cluster).loseCluster)},
+	{"restore-twice", 2, 1, writing(whole((*cluster).restoreTwice))},
+	{"copy-db", 1, 1, writing(whole((*cluster).copyDatabase))},
 	{"recover-hastily", 1, 3, whole((*cluster).recoverHastily)},
 	{"refound", 1, 3, writing(whole((*cluster).refound))},
 }
@@ -82,7 +84,8 @@ func (c *cluster) next() int { c.serial++; return c.serial }
 func (c *cluster) put(key string) {
 	value := fmt.Sprint(c.name, c.next())
 	c.insist(func(ctx context.Context, k *harness.Client) error {
-		_, err := k.KV.Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
+		reply, err := k.KV.Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
+		c.reached = max(c.reached, reply.GetHeader().GetRevision())
 		return err
 	})
 	c.expected.keys[key], c.lastValues[key] = value, value

@@ -121,6 +121,8 @@ func (w *world) command(ctx context.Context, args ...string) *exec.Cmd {
 type result struct {
 	stdout, stderr string
 	err            error
+	// chosen is the word by which the operator picked this command from a refusal.
+	chosen string
 }
 
 func (r result) text() string { return r.stderr + r.stdout }
@@ -145,7 +147,7 @@ func (w *world) quietly(args ...string) result {
 	if strings.Contains(stderr.String(), " panicked at ") {
 		w.fault("panic", "%q: %s", args, stderr.String())
 	}
-	return result{stdout.String(), stderr.String(), err}
+	return result{stdout: stdout.String(), stderr: stderr.String(), err: err}
 }
 
 // run runs a command of the operator.
