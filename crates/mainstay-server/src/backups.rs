@@ -52,8 +52,6 @@ pub(crate) struct Backup {
 pub(crate) struct Plan {
     pub(crate) settings: backup::Settings,
     known: Arc<Known>,
-    /// Whether commands before 1.1 cannot fetch the answer from the client URLs, which serve only gRPC.
-    publishes: bool,
 }
 
 impl Plan {
@@ -90,14 +88,17 @@ pub(crate) fn plan(settings: &Settings) -> Result<Option<Plan>> {
         retention: Retention::parse(&wanted.keep).map_err(|error| anyhow!("--backup-keep: {error}"))?,
         check_every: CHECK_EVERY,
         member: None,
+        peer_urls: Some(
+            settings.cluster.advertise_peer.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+        ),
     };
     planned.check()?;
-    let known = Known::new(&settings.member.name, planned.target.url(), wanted);
-    Ok(Some(Plan { settings: planned, known, publishes: !settings.listeners.client_http.is_empty() }))
+    let known = Known::new(&settings.member.name, &planned.target, wanted);
+    Ok(Some(Plan { settings: planned, known }))
 }
 
 /// Refuses a doubtful location for a new cluster. An existing cluster may rely on it, and gets a finding instead. So does
-/// a location that is slow to answer: a file server that is away must not keep a member from starting.
+/// a location that is slow to answer.
 fn check_meant(settings: &Settings, target: &Target) -> Result<()> {
     if settings.cluster.state != ClusterState::New || settings.member.data_dir.join("member").exists() {
         return Ok(());
@@ -125,10 +126,7 @@ impl Backup {
     ///
     /// # Errors
     /// Fails if the thread cannot be started.
-    pub(crate) fn start(
-        Plan { mut settings, known, publishes }: Plan,
-        member: node::NodeHandle,
-    ) -> Result<Backup> {
+    pub(crate) fn start(Plan { mut settings, known }: Plan, member: node::NodeHandle) -> Result<Backup> {
         settings.member = Some(database::of(member));
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel::<()>();
@@ -147,13 +145,7 @@ impl Backup {
             let scope = Scope::current();
             let logged = Logged::default();
             let report = move |event| scope::within(scope.clone(), || hear(&hears, &logged, event));
-            let client = settings.client.clone();
-            let ended = runtime.block_on(async {
-                tokio::select! {
-                    ended = backup::run(settings, Arc::new(report), stopped) => ended,
-                    never = backup::publish(&client, || known.answer()), if publishes => match never {},
-                }
-            });
+            let ended = runtime.block_on(backup::run(settings, Arc::new(report), stopped));
             let error = ended.err().map(|error| error.to_string());
             if let Some(error) = &error {
                 log!(Error, "this member is not taking backups", "error" => error.as_str());

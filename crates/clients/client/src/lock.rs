@@ -18,9 +18,17 @@ impl Mutex {
     /// # Errors
     /// As for a call; `Lost` when our key disappears while we wait.
     pub async fn lock(session: &Session, name: impl AsRef<[u8]>) -> Result<Mutex, Error> {
+        Mutex::lock_as(session, name, "").await
+    }
+
+    /// Like [`Mutex::lock`], with `holder` as the value of the key.
+    ///
+    /// # Errors
+    /// As [`Mutex::lock`].
+    pub async fn lock_as(session: &Session, name: impl AsRef<[u8]>, holder: &str) -> Result<Mutex, Error> {
         let name = name.as_ref().to_vec();
         let lost = "mutex: session is expired";
-        let standing = Standing::join(&session.typed, name, Value::default(), lost).await?;
+        let standing = Standing::join(&session.typed, name, Value::from(holder.to_owned()), lost).await?;
         match standing.wait().await {
             Ok(revision) => Ok(Mutex { standing, revision: revision.0 }),
             Err(error) => {

@@ -28,6 +28,8 @@ pub enum Reason {
     NotSupportedForLearner,
     /// A prefix is written faster than its limit allows. Only Mainstay has such limits.
     WriteRateExceeded,
+    /// The events of one revision exceed a member's memory for watchers. Only Mainstay has such a limit.
+    RevisionTooLarge,
 }
 
 /// The messages of etcd.
@@ -64,6 +66,9 @@ impl Reason {
         // All limits of a prefix have the same code, and their messages contain the prefix and figures.
         if message.contains("quota exceeded: ") && message.contains("/s; try again later, ") {
             return Some(Reason::WriteRateExceeded);
+        }
+        if message.starts_with("mainstay: the events of a revision need more memory") {
+            return Some(Reason::RevisionTooLarge);
         }
         // Older releases of etcd 3.5 answer calls for maintenance in the words of their package `auth`.
         let of_auth = message.strip_prefix("auth: ");

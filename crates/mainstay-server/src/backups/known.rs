@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use backup::{Coverage, Full, Inspection, MemberAnswer, Range, Time, Verdict};
+use backup::{Coverage, Full, Inspection, MemberAnswer, Range, Target, Time, Verdict};
 use os::IgnorePoison;
 use serde_json::{Value, json};
 use telemetry::metrics;
@@ -43,7 +43,7 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct Known {
     member: String,
-    target: String,
+    target: Target,
     schedule: String,
     keep: String,
     state: Mutex<State>,
@@ -64,12 +64,12 @@ impl State {
 }
 
 impl Known {
-    pub(crate) fn new(member: &str, target: &str, wanted: &config::Backup) -> Arc<Known> {
+    pub(crate) fn new(member: &str, target: &Target, wanted: &config::Backup) -> Arc<Known> {
         let schedule = wanted.schedule.clone();
         let keep = wanted.keep.clone();
         Arc::new(Known {
             member: member.to_owned(),
-            target: target.to_owned(),
+            target: target.clone(),
             schedule,
             keep,
             state: Mutex::default(),
@@ -110,6 +110,10 @@ impl Known {
     }
 
     pub(super) fn target(&self) -> &str {
+        self.target.url()
+    }
+
+    pub(crate) fn location(&self) -> &Target {
         &self.target
     }
 
@@ -142,7 +146,7 @@ impl Known {
         let trouble = |one: &Trouble| json!({ "what": one.what, "first": one.first.0, "last": one.last.0, "times": one.times });
         json!({
             "now": backup::clock().0,
-            "target": self.target,
+            "target": self.target(),
             "schedule": self.schedule,
             "keep": self.keep,
             "writes": state.writes,

@@ -5,15 +5,16 @@ mod listing;
 mod moments;
 mod origin;
 mod prune;
+mod succession;
 mod thin;
 
 use std::{path::Path, sync::Arc};
 
-pub use self::moments::Found;
 pub(crate) use self::{
     forks::Comparisons,
     listing::{Listing, document},
 };
+pub use self::{moments::Found, succession::confirm_successor};
 use crate::{
     Full,
     decide::{
@@ -55,7 +56,8 @@ impl Archive {
         Ok(Archive::new(target, Listing::new(target.list()?, &mut |object| target.read(&object.name))))
     }
 
-    pub(crate) fn new(target: &Target, listing: Listing) -> Archive {
+    pub(crate) fn new(target: &Target, mut listing: Listing) -> Archive {
+        listing.documents.view = target.view;
         Archive { target: target.clone(), catalogue: listing.catalogue(), listing: Arc::new(listing) }
     }
 
@@ -102,7 +104,7 @@ impl Archive {
     /// `Missing`, `Object` and `Target`.
     pub fn check_stored(&self, full: &Full) -> Result<()> {
         let name = full.object();
-        if self.catalogue.fulls().any(|listed| listed == full) {
+        if self.catalogue.history(full.lineage()).is_some_and(|history| history.fulls.contains(full)) {
             return crate::full::verify(&self.target, full, false);
         }
         let damaged = &self.catalogue.damaged;
@@ -332,8 +334,18 @@ impl Archive {
     /// # Errors
     /// `Missing`, `Damaged`, `Target`, and `Misused` if the file exists or the private key is missing.
     pub fn get(&self, revision: Option<i64>, to: &Path) -> Result<Full> {
-        let mut fulls = self.catalogue.fulls().rev();
-        let found = fulls.find(|full| revision.is_none_or(|revision| full.revision() == revision));
+        let candidates = self.catalogue.candidates();
+        if revision.is_none() && !candidates.is_empty() {
+            let newest = candidates.iter().filter_map(|history| history.fulls.last());
+            let choices =
+                newest.map(|full| format!("--revision {} for lineage {}", full.revision(), full.lineage()));
+            let choices = Vec::from_iter(choices).join(", or ");
+            return Err(Error::Missing(format!(
+                "no cluster there is confirmed as the successor: add {choices}"
+            )));
+        }
+        let mut fulls = self.catalogue.all().flat_map(|history| &history.fulls).chain(self.catalogue.fulls());
+        let found = fulls.rfind(|full| revision.is_none_or(|revision| full.revision() == revision));
         let full = found.cloned().ok_or_else(|| match revision {
             Some(revision) if self.catalogue.fulls().next().is_some() => Error::Missing(format!(
                 "there is no full backup of revision {revision}, only of {}; a restore can reach any revision",

@@ -4,7 +4,7 @@
 //! key with a random name that the first cluster puts and the location names. A restored cluster inherits it.
 //!
 //! - [`owner`] gives out the key, and admits the writers that have it.
-//! - [`rival`] decides between two clusters that both have it.
+//! - [`rival`] decides between a cluster and its clone, which has the same id.
 //! - [`reader`] answers commands that read a backup for a running cluster.
 //! - [`survivor`] answers a recovery, which has only the data of a stopped member.
 
@@ -14,6 +14,7 @@ pub(crate) mod rival;
 mod survivor;
 
 pub use self::{
+    owner::is_owned,
     reader::{Belonging, Live, belonging},
     survivor::{Beyond, Survived},
 };

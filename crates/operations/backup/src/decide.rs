@@ -4,6 +4,7 @@
 
 pub(crate) mod catalogue;
 pub(crate) mod chain;
+pub(crate) mod checksum;
 pub(crate) mod coverage;
 pub(crate) mod delta;
 pub(crate) mod feed;

@@ -14,6 +14,7 @@ use crate::{
     database::{self, compare::Extent},
     decide::{
         catalogue::{FORMAT, Full, Seal},
+        checksum,
         feed::PROOF,
         names::{Form, Name},
         obstacle::Operation,
@@ -176,8 +177,10 @@ fn to_json(target: &Target, name: &Name, document: &impl serde::Serialize) -> Re
         document: &'a T,
         stamp: Stamp,
     }
-    let mut text = serde_json::to_vec_pretty(&Stamped { document, stamp: target.stamp(name) })
-        .map_err(|error| Error::Misused(format!("{name} cannot be written as JSON: {error}")))?;
+    let failed = |error| Error::Misused(format!("{name} cannot be written as JSON: {error}"));
+    let mut value = serde_json::to_value(Stamped { document, stamp: target.stamp(name) }).map_err(failed)?;
+    checksum::add(&mut value);
+    let mut text = serde_json::to_vec_pretty(&value).map_err(failed)?;
     text.push(b'\n');
     Ok(text)
 }

@@ -143,7 +143,7 @@ pub fn read<E: From<Error>>(
             return reader.scan(&past::open_snapshot(path, &mut |_| {})?, 0, When::Unknown);
         }
     };
-    let archive = Archive::read(target)?.without_noted_damage();
+    let archive = Archive::read(target)?.around(lineage.as_deref()).without_noted_damage();
     let mut histories: Vec<&History> = match lineage {
         Some(text) => vec![archive.catalogue.lineage(text).map_err(Error::Misused)?],
         None => archive.catalogue.lineages.iter().collect(),

@@ -415,7 +415,11 @@ impl Inspector {
             };
             is_lasting.then(|| DamagedObject { name, bytes, version, reason: reason.clone() })
         };
-        let objects: Vec<DamagedObject> = archive.catalogue.damaged.iter().filter_map(noted).collect();
+        let mut objects: Vec<DamagedObject> = archive.catalogue.damaged.iter().filter_map(noted).collect();
+        objects.extend(
+            self.noted.objects.iter().filter(|noted| archive.catalogue.is_aside(&noted.name)).cloned(),
+        );
+        objects.sort_by_cached_key(|noted| Name::parse(&noted.name));
         if objects != self.noted.objects {
             let damage = Damage { format: FORMAT, objects };
             write_document(&self.target, &Name::Damage, &damage)?;
@@ -427,14 +431,14 @@ impl Inspector {
     /// Records in the target what the cluster remembers and the target lacks, for commands that do not ask the cluster.
     pub(crate) fn note_loss(&self, inspection: &Inspection) -> Result<()> {
         let Some(archive) = &inspection.archive else { return Ok(()) };
-        if archive.catalogue.owed == archive.noted_loss().fulls {
+        let noted = &archive.noted_loss().fulls;
+        let of_others = noted.iter().filter(|full| archive.catalogue.is_aside(&full.lineage.to_string()));
+        let mut fulls = Vec::from_iter(archive.catalogue.owed.iter().chain(of_others).copied());
+        fulls.sort_unstable();
+        if fulls == *noted {
             return Ok(());
         }
-        write_document(
-            &self.target,
-            &Name::Lost,
-            &Lost { format: FORMAT, fulls: archive.catalogue.owed.clone() },
-        )
+        write_document(&self.target, &Name::Lost, &Lost { format: FORMAT, fulls })
     }
 }
 

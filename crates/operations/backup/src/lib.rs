@@ -24,7 +24,8 @@
 //!   `mainstay_server::backups::known` keeps the last answer for the metrics, the page, and `/mainstay/backup`,
 //!   which `status`, `doctor` and `fleet` read. `MemberAnswer::of_cluster` lets the other members confirm the
 //!   writer's answer. An error of the location travels with the answer as an `Obstacle`, and chooses the advice.
-//! - **whose backup?**: `belonging` decides for writers, for commands and for a recovery.
+//! - **whose backup?**: `belonging` decides for writers, for commands and for a recovery. Restored clusters write
+//!   beside the original; `decide::catalogue::succession` says which of them readers see, and which is confirmed.
 //! - **one history**: `decide::chain` links each object to the revisions before it, and `decide::fork` finds objects
 //!   that disagree. `belonging::rival` refuses a second live writer. `decide::memory` compares the location with what the
 //!   cluster remembers of it.
@@ -43,7 +44,6 @@ mod inspect;
 mod location;
 pub mod past;
 mod private;
-mod published;
 mod restore;
 mod run;
 pub mod simulated;
@@ -55,12 +55,11 @@ mod task;
 pub mod undo;
 
 pub use age::{Identity, Recipient};
-pub use archive::{Archive, Found};
-pub use belonging::{Belonging, Beyond, Survived, belonging};
+pub use archive::{Archive, Found, confirm_successor};
+pub use belonging::{Belonging, Beyond, Survived, belonging, is_owned};
 pub use decide::{
     catalogue::{
-        Catalogue, Drill, FORMAT, Full, History, Horizon, LookAhead, Plan, Pruning, Replaced, Seal, State,
-        UsersDelta,
+        Catalogue, Drill, FORMAT, Full, History, Horizon, LookAhead, Plan, Pruning, Seal, State, UsersDelta,
     },
     chain::Link,
     coverage::{Coverage, Expected, Gap, MemberAnswer, Range, Summary, Verdict},
@@ -76,7 +75,6 @@ pub use decide::{
 pub use error::{Error, Result};
 pub use inspect::{Depth, Inspection, Inspector};
 pub use location::{Access, Doubt, Packing, Target};
-pub use published::{publish, published};
 pub use restore::{Amendment, Restore, Restored, Until, restore};
 pub use run::{Event, MemberDatabase, Report, Settings, locations, now, run};
 pub use source::now as clock;

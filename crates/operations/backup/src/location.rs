@@ -29,6 +29,7 @@ use snapshots::{LocalFile, Stream};
 
 use crate::{
     decide::{
+        catalogue::View,
         names::{Form, Name},
         obstacle::{Cause, Obstacle, Operation},
         stamp::{Origin, Stamp},
@@ -170,8 +171,8 @@ pub struct Target {
     pub(crate) claim: Arc<OnceLock<String>>,
     /// The owner's key as this process has last seen it in the cluster.
     pub(crate) seen_key: Arc<std::sync::Mutex<Option<SeenKey>>>,
-    /// When this process has first seen the lineage of another cluster as the newest.
-    pub(crate) sighting: Arc<std::sync::Mutex<Option<Sighting>>>,
+    /// Which lineages readers of this target work with.
+    pub(crate) view: View,
     /// The full backup that this process has just read back from the directory, as it was then.
     pub(crate) read_back: Arc<std::sync::Mutex<Option<FileVersion>>>,
     /// The origin with which new objects are stamped.
@@ -293,7 +294,7 @@ impl Target {
             scratch: Scratch::new().into(),
             claim: Arc::default(),
             seen_key: Arc::default(),
-            sighting: Arc::default(),
+            view: View::default(),
             read_back: Arc::default(),
             origin: None,
             side: None,
@@ -306,6 +307,22 @@ impl Target {
     #[must_use]
     pub fn on_side(self, side: Option<usize>) -> Target {
         Target { side, ..self }
+    }
+
+    /// The same target, whose readers see only the lineages of this cluster.
+    #[must_use]
+    pub fn of_cluster(&self, cluster: types::ClusterId) -> Target {
+        self.viewed(View::Only(cluster))
+    }
+
+    /// The same target, whose readers see this lineage, and no unconfirmed cluster besides its own.
+    #[must_use]
+    pub fn around(&self, lineage: crate::Lineage) -> Target {
+        self.viewed(View::Around(lineage))
+    }
+
+    pub(crate) fn viewed(&self, view: View) -> Target {
+        Target { view, ..self.clone() }
     }
 
     /// The same target, with a [doubt](Target::doubt) if it is lost together with a member's data directory.
@@ -503,15 +520,6 @@ impl Target {
     pub(crate) fn pace(&self) -> u64 {
         self.store.pace()
     }
-}
-
-/// The first look of a cluster at a location in which another has written the newest lineage.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Sighting {
-    pub(crate) owner_key: String,
-    pub(crate) cluster: types::ClusterId,
-    /// A later time in that lineage is from a later write, even if the other's clock is ahead.
-    pub(crate) time: crate::Time,
 }
 
 #[cfg(test)]

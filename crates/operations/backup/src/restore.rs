@@ -19,7 +19,7 @@ use snapshots::{LocalFile, NewMember, ledger::Contents};
 pub use self::amend::Amendment;
 use self::{build::Built, fit::OldRevisions, plan::Chosen};
 use crate::{
-    Coverage, HashRecord, Lineage, Plan, Replaced, Time,
+    Coverage, HashRecord, Lineage, Plan, Time,
     archive::Archive,
     decide::{catalogue::Choice, names::Name},
     error::{Error, Result, file},
@@ -78,8 +78,6 @@ pub struct Restored {
     pub amendment: Option<Amendment>,
     /// Whether the backup knows of later changes of users, roles or permissions.
     pub has_later_users: bool,
-    /// The cluster from which that of the restored state has taken the location, if it may still exist.
-    pub replaced: Option<Replaced>,
     /// The revision of the new cluster when it starts.
     pub begins: i64,
     /// The last time at which the restored revision was the newest, up to the requested time; `None` if no time was
@@ -115,10 +113,8 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     restore.member.check().map_err(misused)?;
     let database = restore.member.file(staging.0.join(DATABASE));
     let warn = |text: &str| report(&format!("Warning: {text}"));
-    let (mut chosen, (built, replaced)) = gather(restore, &warn, |archive, chosen| {
-        let replaced = archive.catalogue.replaced_by(chosen.choice.full.name.lineage);
-        Ok((build(archive, chosen, &database, report)?, replaced))
-    })?;
+    let (mut chosen, built) =
+        gather(restore, &warn, |archive, chosen| build(archive, chosen, &database, report))?;
     let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };
     let fitted = fit::fit(built.staged, built.settled, old, built.quota, report)?;
     let plan_id = chosen.finish(restore, built.users_time, built.amendment.as_ref());
@@ -144,7 +140,6 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
         leased: built.leased,
         amendment: built.amendment,
         has_later_users: built.has_later_users,
-        replaced,
         time: chosen.time,
         until: chosen.time.or(built.time),
         compared: built.compared,
@@ -186,7 +181,8 @@ fn gather<T>(
     let mut last_damage = None::<String>;
     loop {
         let attempt = Archive::read(&restore.target).and_then(|archive| {
-            let archive = archive.without(damaged.clone()).on_chosen_side()?;
+            let lineage = plan::lineage(restore, &archive);
+            let archive = archive.around(lineage.as_deref()).without(damaged.clone()).on_chosen_side()?;
             let chosen = plan::choose(restore, &archive);
             let state =
                 chosen.as_ref().ok().map(|chosen| (chosen.choice.full.name.lineage, chosen.choice.revision));

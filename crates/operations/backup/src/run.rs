@@ -1,9 +1,7 @@
 //! Runs a continuous backup. A lock in etcd ensures that each cluster has only one writer per target.
 
 mod ask;
-mod elections;
 mod feed;
-mod holder;
 mod lock;
 mod memory;
 mod monitor;
@@ -23,11 +21,11 @@ use std::{
     time::Duration,
 };
 
-use client::{Client, Mutex, Reason, Session};
+use client::{Client, Reason, Session};
 use tokio::sync::oneshot;
 
+use self::monitor::Monitor;
 pub use self::{ask::MemberDatabase, memory::locations};
-use self::{lock::lock_name, monitor::Monitor};
 use crate::{
     Inspection, Time,
     belonging::rival::{LOCK_SECS, Role},
@@ -57,6 +55,8 @@ pub struct Settings {
     pub check_every: Duration,
     /// The database of the member that `client` talks to, if the backup runs inside it.
     pub member: Option<MemberDatabase>,
+    /// The peer URLs of that member, by which it knows its own lock after a restart.
+    pub peer_urls: Option<String>,
 }
 
 impl Settings {
@@ -154,7 +154,7 @@ enum Held {
     Stopped,
     /// The lock was lost.
     CutOff,
-    /// The cluster can grant the lock again.
+    /// The cluster can grant the lock again, or this process has lost its place in the queue.
     Retry,
 }
 
@@ -245,7 +245,6 @@ async fn hold(
     report: &Report,
     mut stop: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<Held> {
-    let name = lock_name(&settings.target);
     let session = tokio::select! {
         () = stop.as_mut() => return Ok(Held::Stopped),
         session = Session::open(&source.client, LOCK_SECS) => session?,
@@ -259,23 +258,17 @@ async fn hold(
         monitor.forget_refusal();
         std::future::pending::<()>().await;
     };
-    let acquire = async {
-        // If this fails, so does the lock, with the error that matters.
-        let _ = lock::delete_copies(&source.client, &name).await;
-        Mutex::lock(&session, &name).await
-    };
     let ended = tokio::select! {
         () = stop.as_mut() => Ok(Held::Stopped),
-        () = session.expired() => Ok(Held::CutOff),
-        () = waits => Ok(Held::CutOff),
-        () = holder::look_after(&source.client, &settings.target, &name, session.lease(), report) => Ok(Held::CutOff),
-        never = elections::outlast(&source.client, &settings.target, &name, session.lease(), report) => match never {},
-        lock = acquire => match lock {
+        () = session.expired() => Ok(Held::Retry),
+        () = waits => Ok(Held::Retry),
+        lock = lock::acquire(settings, &session, report) => match lock {
             Ok(lock) => tokio::select! {
                 () = lock.lost() => Ok(Held::CutOff),
                 ended = writer::write(settings, source, Some(session.lease()), monitor, report, stop.as_mut()) => ended.map(|()| Held::Stopped),
             },
-            Err(error) => Err(error.into()),
+            Err(Error::Cluster(client::Error::Lost(_))) => Ok(Held::Retry),
+            Err(error) => Err(error),
         },
     };
     // Releases the lock now, so that another writer does not have to wait until the lease expires.

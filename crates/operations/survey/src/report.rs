@@ -4,7 +4,7 @@ mod metrics;
 
 use std::time::Duration;
 
-use client::{Client, Error, Reason, Settings, get_page};
+use client::{Error, Reason, Settings, get_page};
 use doctor::{Cause, Depth, ETCD, FIRST_RELEASE, Finding, Id, Kind, Metrics, Report, Seen, Vitals};
 use routes::Route;
 use serde::de::DeserializeOwned;
@@ -199,7 +199,6 @@ pub(crate) async fn complete_all(
     for (index, findings, one) in asked.join_all().await {
         (seen[index], found[index]) = (one, findings);
     }
-    add_published_backups(seen, settings).await;
     found.concat()
 }
 
@@ -224,22 +223,5 @@ async fn complete_one(one: &mut Seen, source: Source) -> Vec<Finding> {
             reasons.into_iter().map(|reason| reason.located(one.label())).collect()
         }
         Some(_) => Vec::new(),
-    }
-}
-
-/// Members of release 1.0 with a second port keep their answers about the backup in the cluster.
-async fn add_published_backups(seen: &mut [Seen], settings: &Settings) {
-    let lacks_pages = |report: &Report| report.depth == Depth::Status && report.has_leader();
-    if !seen.iter().filter_map(Seen::report).any(lacks_pages) {
-        return;
-    }
-    let Ok(client) = Client::open(settings).await else { return };
-    for answer in backup::published(&client).await.unwrap_or_default() {
-        let member = seen.iter_mut().find(|one| one.name == answer.member);
-        if let Some(report) =
-            member.and_then(|one| one.status.as_mut().ok()).filter(|report| lacks_pages(report))
-        {
-            report.backup = Some(answer);
-        }
     }
 }

@@ -120,6 +120,7 @@ pub(crate) const STATE: Text = Text("state");
 /// For `mainstay demo`.
 pub const STAY: Bool = Bool("stay");
 pub(crate) const STDIN: Bool = Bool("stdin");
+pub(crate) const TAKE_OVER: Bool = Bool("take-over");
 pub(crate) const TIMEOUT: Period = Period("timeout");
 pub(crate) const TO: Text = Text("to");
 pub(crate) const TTL_TEXT: Text = Text("ttl");

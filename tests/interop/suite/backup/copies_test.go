@@ -80,7 +80,6 @@ func (h *holder) write() (string, int64) {
 func (h *holder) isBackedUp() int64 {
 	h.t.Helper()
 	_, revision := h.write()
-	// A restored cluster waits a minute for the old one to fall silent.
 	for limit := time.Now().Add(3 * time.Minute); ; time.Sleep(300 * time.Millisecond) {
 		if slices.ContainsFunc(spans(h.t, h.target), func(s span) bool { return s.Last >= revision }) {
 			break
@@ -144,7 +143,7 @@ var copySteps = []struct {
 		h.isBackedUp()
 		must(h.t, h.member.Stop())
 		dir := filepath.Join(h.t.TempDir(), "restored")
-		args := []string{"--from", h.target, "--revision", strconv.FormatInt(h.earlier, 10), "--data-dir", dir}
+		args := []string{"--from", h.target, "--revision", strconv.FormatInt(h.earlier, 10), "--data-dir", dir, "--take-over"}
 		if h.keyFile != "" {
 			args = append(args, "--key-file", h.keyFile)
 		}

@@ -100,9 +100,16 @@ func TestLocationHangs(t *testing.T) {
 		Env:     append(env, "TMPDIR="+mount),
 	}
 	must(t, os.WriteFile(away, nil, 0o600))
-	member := harness.Start(t, harness.MustTarget(t), options)
-	mainstay(t, "put", "of", "a new member", "--endpoints", member.Addr)
+	waiting := options
+	waiting.WorkDir = dir
+	member, err := harness.Spawn(harness.MustTarget(t), waiting)
+	must(t, err)
+	defer member.Kill()
+	_, err = member.AwaitLog(t.Context(), time.Minute, "(will not create a cluster.*does not answer)")
+	must(t, err)
+	must(t, member.Stop())
 	must(t, os.Remove(away))
+	member = harness.Start(t, harness.MustTarget(t), options)
 	becomes(t, member, "current")
 
 	must(t, os.WriteFile(away, nil, 0o600))

@@ -36,23 +36,6 @@ func role(t *testing.T, member *harness.Server, verb, name string) {
 	mainstay(t, "etcdctl", "role", verb, name, "--endpoints", member.Addr)
 }
 
-// TestPracticeCopy restores a cluster that keeps running. The copy stays refused when that stops.
-func TestPracticeCopy(t *testing.T) {
-	t.Parallel()
-	target := t.TempDir()
-	original := backedUp(t, target, harness.Options{})
-	putAndWait(t, original.Client(t), target, "original")
-	practice := backedUp(t, target, harness.Options{DataDir: restoredAlone(t, target)})
-	const refusal = "has written there while this one was running"
-	eventually(t, "the copy sees a write", func() bool { return strings.Contains(practice.Log(), refusal) })
-	must(t, original.Stop())
-	mustSay(t, refusal, "backup", "now", "--to", target, "--endpoints", practice.Addr)
-	must(t, os.Rename(filepath.Join(target, "owner", "cluster.json"), filepath.Join(target, "owner", "free")))
-	if _, stderr, _ := try(t, "backup", "now", "--to", target, "--endpoints", practice.Addr); strings.Contains(stderr, refusal) {
-		t.Errorf("after the hand-over: %s", stderr)
-	}
-}
-
 // TestUsersRolledBack takes a member back to a copy with the same keys and earlier users.
 func TestUsersRolledBack(t *testing.T) {
 	t.Parallel()

@@ -169,15 +169,14 @@ func (c *cluster) awaitBackup() {
 	header, since := c.header(), time.Now()
 	c.await("the backup of "+c.name, func() error {
 		c.checkLocation()
-		states, _ := filepath.Glob(c.location() + "/*/state.json")
+		states, _ := filepath.Glob(fmt.Sprintf("%s/*-%016x/state.json", c.location(), header.ClusterId))
 		if len(states) == 0 {
 			return fmt.Errorf("there is none")
 		}
 		var noted struct{ Time, Revision int64 }
 		newest := states[len(states)-1]
 		c.must(json.Unmarshal([]byte(c.read(newest)), &noted))
-		isOwn := strings.Contains(newest, fmt.Sprintf("-%016x/", header.ClusterId))
-		if !isOwn || noted.Revision < header.Revision || noted.Time < since.UnixMilli() {
+		if noted.Revision < header.Revision || noted.Time < since.UnixMilli() {
 			return fmt.Errorf("%s has %v", newest, noted)
 		}
 		end := c.backupEnd()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -106,26 +105,46 @@ func (c *cluster) replace(choice int) {
 func (c *cluster) practise(int) {
 	c.awaitBackup()
 	c.restore(c.spare)
-	c.awaitVoters(c.spare, 1)
-	c.await("the refusal of the copy", func() error {
-		return unless(strings.Contains(c.spare.process.Log(), "the backup has failed"), "its log has none")
-	})
+	c.awaitCopy()
 	c.put("app/practised")
 	c.awaitBackup()
+	c.takeOver()
 }
 
-// practiseInOutage starts a practice copy while the cluster is down. Nothing tells it from a successor, so it takes the
-// location. When the cluster is back, both must say so, and the operator does what they advise.
-func (c *cluster) practiseInOutage(int) {
-	c.awaitBackup()
-	c.killAll()
-	c.restore(c.spare)
+// awaitCopy waits until the spare machine has a lineage of its own. A restore must then ask which one is meant.
+func (c *cluster) awaitCopy() {
 	id := c.awaitVoters(c.spare, 1)
 	c.ids = append(c.ids, id)
 	c.await("the backup of the copy", func() error {
 		c.checkLocation()
-		return unless(strings.HasSuffix(c.backupEnd().Lineage, id), "there is none")
+		return unless(slices.ContainsFunc(c.fulls, func(seal string) bool { return strings.Contains(seal, "-"+id+"/") }), "there is none")
 	})
+	c.wipe(c.scratch)
+	said := c.quietly("restore", "--from", c.location(), "--key-file", c.keyFile(), "--data-dir", c.scratch.data())
+	if said.err == nil || strings.Count(said.stderr, "--lineage") < 2 {
+		c.fault("takeover-unsaid", "a restore beside a copy does not ask: %s", said.text())
+	}
+}
+
+// takeOver confirms the cluster for its location, if the backup asks for that.
+func (c *cluster) takeOver() {
+	c.awaitBackup()
+	args := []string{"backup", "now", "--to", c.location(), "--take-over"}
+	if c.isLocked {
+		args = append(args, "--encrypt-to", c.keyFile())
+	}
+	if strings.Contains(c.quietly("backup", "show", "--from", c.location()).stdout, "--take-over") {
+		c.await("the confirmation", func() error { return c.do(args...).err })
+	}
+}
+
+// practiseInOutage starts a practice copy while the cluster is down. Nothing tells it from a successor, until
+// the operator confirms the cluster that is back.
+func (c *cluster) practiseInOutage(int) {
+	c.awaitBackup()
+	c.killAll()
+	c.restore(c.spare)
+	c.awaitCopy()
 	c.await("the practice", func() error {
 		return c.spare.call(func(ctx context.Context, k *harness.Client) error {
 			_, err := k.KV.Put(ctx, &pb.PutRequest{Key: []byte("app/practice"), Value: []byte("of the copy")})
@@ -136,22 +155,8 @@ func (c *cluster) practiseInOutage(int) {
 		})
 	})
 	c.mend(0)
-	for _, m := range []*machine{c.members[0], c.spare} {
-		err := retry(2*time.Minute, func() error {
-			c.checkLocation()
-			said := c.quietly("status", "--endpoints", m.clientURL(), "--certs-dir", c.certs())
-			return unless(strings.Contains(said.stdout, "owner/free"), "%s", said.text())
-		})
-		if err != nil {
-			c.fault("takeover-unsaid", "%s: %v", m.name, err)
-		}
-	}
-	if !c.restore(c.scratch).warns("practice", "--lineage") {
-		c.fault("takeover-unsaid", "a restore gives the state of the copy")
-	}
-	c.scratch.kill()
+	c.takeOver()
 	c.spare.kill()
-	c.must(os.Rename(c.location()+"/owner/cluster.json", c.location()+"/owner/free"))
 	c.put("app/returned")
 	c.checkBackup()
 }
@@ -201,6 +206,7 @@ func (c *cluster) rejoin(first *machine) {
 			c.awaitVoters(m, voters)
 		}
 	}
+	c.takeOver()
 }
 
 var stateFlag = regexp.MustCompile(`--state (\S+)`)

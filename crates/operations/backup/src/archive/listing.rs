@@ -5,7 +5,8 @@ use serde::de::DeserializeOwned;
 use crate::{
     Cause,
     decide::{
-        catalogue::{Catalogue, Documents, FORMAT, Owner, Seal},
+        catalogue::{Catalogue, Documents, FORMAT, Marker, Owner, Seal},
+        checksum,
         names::Name,
         stamp::{Origin, Stamp},
     },
@@ -31,6 +32,7 @@ impl Listing {
     pub(crate) fn new(listed: Vec<Listed>, read: &mut dyn FnMut(&Listed) -> Result<Vec<u8>>) -> Listing {
         let mut found = Listing::default();
         for object in listed {
+            found.documents.markers.extend(Marker::parse(&object.name));
             let Some(name) = Name::parse(&object.name) else { continue };
             if !matches!(name, Name::Full(..) | Name::Delta(_)) {
                 let problem = match read(&object) {
@@ -44,8 +46,7 @@ impl Listing {
                 };
                 // Damage to plans and to the documents below `checks` is ignored: no restore needs them, and they
                 // will be rewritten.
-                let matters =
-                    !matches!(name, Name::Plan(_) | Name::Damage | Name::Pruned | Name::Lost | Name::Running);
+                let matters = !matches!(name, Name::Plan(_) | Name::Damage | Name::Pruned | Name::Lost);
                 found
                     .documents
                     .damaged
@@ -59,7 +60,7 @@ impl Listing {
     fn note_failure(&mut self, name: &Name, error: &Error) {
         self.obstacle = self.obstacle.take().or_else(|| error.obstacle().cloned());
         // These do not decide what can be restored or removed.
-        if matches!(name, Name::Drill(_) | Name::Damage | Name::Lost | Name::Running) {
+        if matches!(name, Name::Drill(_) | Name::Damage | Name::Lost) {
             return;
         }
         self.unread = Some(error.into());
@@ -97,7 +98,6 @@ impl Listing {
                 documents.owner_key = Some(key);
             }
             Name::Lost => documents.lost = typed(value)?,
-            Name::Running => documents.running = Some(typed(value)?),
             Name::Damage => documents.damage = typed(value)?,
             Name::Pruned => documents.pruned = typed(value)?,
             Name::Full(..) | Name::Delta(_) => {}
@@ -123,7 +123,7 @@ impl Listing {
     }
 }
 
-/// Parses a document, and checks its format and its stamp.
+/// Parses a document, and checks its format, its checksum and its stamp.
 fn open(name: &Name, bytes: &[u8]) -> std::result::Result<(serde_json::Value, Option<Stamp>), String> {
     let value: serde_json::Value =
         serde_json::from_slice(bytes).map_err(|error| format!("it is not valid JSON: {error}"))?;
@@ -132,6 +132,7 @@ fn open(name: &Name, bytes: &[u8]) -> std::result::Result<(serde_json::Value, Op
         Some(format) => return Err(format!("it has format {format}, but this program reads {FORMAT}")),
         None => return Err("it does not specify its format".to_owned()),
     }
+    checksum::check(&value)?;
     let stamp: Option<Stamp> = value.get("stamp").cloned().map(typed).transpose()?;
     stamp.map_or(Ok(()), |stamp| stamp.check_name(name))?;
     Ok((value, stamp))

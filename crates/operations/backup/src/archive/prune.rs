@@ -93,8 +93,16 @@ impl Archive {
         released.retain(|time| !pruning.released.contains(time));
         released.extend(&pruning.released);
         released.drain(..released.len().saturating_sub(RELEASED_MAX));
-        let pruned = Pruned { format: FORMAT, kept_from, expired_before, released };
-        if pruned.kept_from.is_empty() || pruned == self.listing.documents.pruned {
+        let mut pruned = Pruned { format: FORMAT, kept_from, expired_before, released };
+        let stored = &self.listing.documents.pruned;
+        // Other clusters record their pruning here too.
+        let of_others = |mut entries: BTreeMap<String, i64>| {
+            entries.retain(|lineage, _| self.catalogue.is_aside(lineage));
+            entries
+        };
+        pruned.kept_from.extend(of_others(stored.kept_from.clone()));
+        pruned.expired_before.extend(of_others(stored.expired_before.clone()));
+        if pruning.kept_from.is_empty() || pruned == *stored {
             return Ok(());
         }
         write_document(&self.target, &Name::Pruned, &pruned)

@@ -89,8 +89,16 @@ impl Claim {
                 {
                     return Ok(Claim { owner: None, secret: None });
                 }
-                let target = target.clone();
-                blocking(move || create(&target, owner)).await?
+                let (target, cluster) = (target.clone(), at.cluster);
+                let take = move || {
+                    let created = create(&target, owner.clone())?;
+                    // To hand the location over is to name the successor.
+                    if created == owner && target.read(FREE).is_ok() {
+                        crate::confirm_successor(&target, cluster, None)?;
+                    }
+                    Ok(created)
+                };
+                blocking(take).await?
             }
         };
         let secret = secret(source, archive, &key(&owner), at).await?;
@@ -103,7 +111,7 @@ impl Claim {
         self.secret.as_ref().map_or(target.clone(), |secret| target.masked(Mask::new(secret)))
     }
 
-    /// Writes the owner's key if it is missing. Must only be called if the cluster continues the newest history in the
+    /// Writes the owner's key if it is missing. Must only be called if the cluster continues its own history in the
     /// target, or was created from the target's data.
     pub(crate) async fn renew(mut self, source: &Source, target: Target) -> Result<Target> {
         if self.secret.is_none()
@@ -143,12 +151,15 @@ impl Claim {
     }
 }
 
-/// Whether the cluster was created from the data of the target's owner.
-pub(super) async fn is_heir(source: &Source, archive: &Archive, at: &Now) -> Result<bool> {
-    let target = archive.target.clone();
-    let Some(owner) = blocking(move || read(&target)).await? else { return Ok(false) };
-    Ok(source.value(&key(&owner)).await?.is_some()
-        || is_descendant(source, family(archive, Some(&owner)), at).await?)
+/// Whether a location belongs to a cluster, so that a new, empty one could not write there.
+///
+/// # Errors
+/// `Target`.
+pub fn is_owned(target: &Target) -> Result<bool> {
+    let objects = target.list()?;
+    let has = |name: &str| objects.iter().any(|object| object.name == name);
+    let has_backup = objects.iter().any(|object| matches!(Name::parse(&object.name), Some(Name::Seal(_))));
+    Ok(has(&Name::Owner.to_string()) || has_backup && !has(FREE))
 }
 
 /// Fails if a target without an owner belongs to another cluster, unless this cluster was created from its data.
@@ -230,7 +241,7 @@ async fn secret(source: &Source, archive: &Archive, key: &str, at: &Now) -> Resu
     let seen_key = || archive.target.seen_key.lock().ignore_poison();
     let mut secret = source.value(key).await?;
     if secret.is_none() {
-        let own = archive.catalogue.lineages.last().filter(|last| last.lineage.cluster == at.cluster);
+        let own = archive.catalogue.all().rfind(|history| history.lineage.cluster == at.cluster);
         let newest = own.and_then(History::newest).unwrap_or(0);
         // An empty cluster with the old addresses has the same id, but not the same revisions.
         let is_same = |seen: &SeenKey| {

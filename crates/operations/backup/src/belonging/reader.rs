@@ -53,13 +53,12 @@ pub async fn belonging(
 ) -> Result<Belonging> {
     let listed = target.clone();
     // Reading the backup does not need the owner's document, so its damage is no error.
-    let read =
-        move || Ok((Archive::read(&listed)?.catalogue.lineages, owner::read(&listed).unwrap_or_default()));
-    let (lineages, owner) = ticking(read, &|| report(Progress::Read(0))).await?;
-    let Some(newest) = lineages.last() else { return Ok(Belonging::Own { is_newest: false }) };
+    let read = move || Ok((Archive::read(&listed)?.catalogue, owner::read(&listed).unwrap_or_default()));
+    let (catalogue, owner) = ticking(read, &|| report(Progress::Read(0))).await?;
+    let Some(newest) = catalogue.lineages.last() else { return Ok(Belonging::Own { is_newest: false }) };
     let keys = readable(live.client.range(owner_keys()).await)?;
     let has_key = keys.as_ref().zip(owner.as_ref()).map(|(keys, owner)| contains(keys, owner));
-    let written = lineages.iter().rfind(|history| history.lineage.cluster.0 == header.cluster_id);
+    let written = catalogue.all().rfind(|history| history.lineage.cluster.0 == header.cluster_id);
     let is_writer = match (written, &owner, &keys) {
         (Some(history), Some(owner), Some(keys)) => !is_namesake(live.client, history, owner, keys).await?,
         _ => written.is_some(),

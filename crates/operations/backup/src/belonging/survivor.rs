@@ -44,8 +44,7 @@ impl Archive {
 fn beyond(catalogue: &Catalogue, member: Survived<'_>) -> Beyond {
     let is_owner = catalogue.owner_key.as_ref().is_none_or(|key| member.owners.contains(key));
     let is_own = |history: &crate::History| format!("{:x}", history.lineage.cluster.0) == member.cluster;
-    let Some(newest) = catalogue.restorable().filter(|_| is_owner && catalogue.lineages.iter().any(is_own))
-    else {
+    let Some(newest) = catalogue.restorable().filter(|_| is_owner && catalogue.all().any(is_own)) else {
         return Beyond::Unrelated;
     };
     let revision = newest.newest().unwrap_or_default();

@@ -4,16 +4,16 @@ mod build;
 mod documents;
 mod exact;
 mod prune;
-mod replaced;
+mod succession;
 mod thin;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::documents::{Damage, DamagedObject, Documents, Owner, Pruned};
 pub use self::documents::{Drill, FORMAT, Horizon, LookAhead, Plan, Seal, State, UsersDelta};
-pub(crate) use self::replaced::Running;
+pub use self::prune::Pruning;
+pub(crate) use self::succession::{Marker, View};
 use self::thin::CoveredRanges;
-pub use self::{prune::Pruning, replaced::Replaced};
 use super::{
     memory::KnownFull,
     names::{DeltaName, Form, FullName, Lineage, Name},
@@ -37,6 +37,12 @@ impl Full {
     #[must_use]
     pub fn revision(&self) -> i64 {
         self.name.revision
+    }
+
+    /// The lineage that it belongs to.
+    #[must_use]
+    pub fn lineage(&self) -> Lineage {
+        self.name.lineage
     }
 
     /// When it was taken.
@@ -86,8 +92,12 @@ pub struct History {
 /// The contents of a target.
 #[derive(Clone, Debug, Default)]
 pub struct Catalogue {
-    /// In ascending order: the newest is the last.
+    /// The lineages in view, in ascending order: the newest is the last. See also [`Catalogue::all`].
     pub lineages: Vec<History>,
+    /// The lineages of the owner's other clusters, such as a practice copy.
+    aside: Vec<History>,
+    view: View,
+    markers: BTreeSet<Marker>,
     /// Plans of restores, by name.
     pub(crate) plans: BTreeMap<String, Plan>,
     /// Names of full backups whose snapshot is missing or has the wrong size, or whose seal cannot be read.
@@ -102,8 +112,6 @@ pub struct Catalogue {
     pub(crate) owed: Vec<KnownFull>,
     /// Those of them that have left no trace.
     pub(crate) vanished: Vec<KnownFull>,
-    /// The last note of a cluster that was replaced.
-    running: Option<Running>,
     /// Snapshots without a seal.
     stray: Vec<(Name, Time)>,
     /// Seals without a snapshot.
@@ -142,19 +150,19 @@ impl Catalogue {
     /// # Errors
     /// A message with the names of all lineages.
     pub(crate) fn lineage(&self, text: &str) -> Result<&History, String> {
-        let found = self.lineages.iter().find(|history| {
+        let found = self.all().find(|history| {
             history.lineage.to_string() == text
                 || text.parse().is_ok_and(|number: u32| number == history.lineage.number)
         });
         found.ok_or_else(|| {
-            let all: Vec<String> = self.lineages.iter().map(|history| history.lineage.to_string()).collect();
+            let all: Vec<String> = self.all().map(|history| history.lineage.to_string()).collect();
             format!("there is no lineage {text:?}; the backup has {}", all.join(", "))
         })
     }
 
     /// Finds a lineage.
     pub(crate) fn history(&self, lineage: Lineage) -> Option<&History> {
-        self.lineages.iter().find(|history| history.lineage == lineage)
+        self.lineages.iter().chain(&self.aside).find(|history| history.lineage == lineage)
     }
 
     /// The newest lineage that has a full backup.
@@ -167,6 +175,13 @@ impl Catalogue {
     #[must_use]
     pub fn retention(&self) -> Option<Retention> {
         self.lineages.iter().rev().find_map(|history| history.state?.keep)
+    }
+
+    /// The name of the document with the last writer's progress and policy, if it is damaged or cannot be read.
+    #[must_use]
+    pub fn damaged_state(&self) -> Option<String> {
+        let name = Name::State(self.lineages.last()?.lineage);
+        self.damaged.contains_key(&name).then(|| name.to_string())
     }
 
     /// The newest state that can be restored.
@@ -192,6 +207,12 @@ impl History {
     /// written.
     pub(crate) fn last_time(&self) -> Option<Time> {
         self.state.map(|state| state.time).max(self.deltas.last().map(|delta| delta.time))
+    }
+
+    /// Like `last_time`, but full backups count too.
+    #[must_use]
+    pub fn last_sign(&self) -> Option<Time> {
+        self.last_time().max(self.fulls.last().map(Full::time))
     }
 
     /// The newest version of users that its state and its last full backup know of.

@@ -37,7 +37,7 @@ pub enum Verdict {
     Unreadable,
     /// The newest state can be restored, but objects are damaged, or older states are lost.
     Damaged,
-    /// The newest state is that of a restored cluster, and the cluster that it has replaced serves again.
+    /// The cluster is backed up, but an operator has confirmed another one for its location.
     Contested,
     /// Recent writes are missing from the backup.
     Late,
@@ -92,6 +92,8 @@ pub struct Coverage {
     pub unreadable: Vec<(String, String)>,
     /// The lineages that hold two histories.
     pub forks: Vec<Fork>,
+    /// The lineages between which a restore must be told to choose, because no successor is confirmed.
+    pub candidates: Vec<Lineage>,
     /// Number of overlapping pairs of deltas that could not be compared without the private key.
     pub uncompared: usize,
     /// The last time at which users were known to match the backup; `None` if it has their last change.
@@ -155,6 +157,7 @@ impl Coverage {
                 .collect(),
             drill: catalogue.lineages.iter().rev().find_map(|history| history.drill.clone()),
             unread: given.unread,
+            candidates: catalogue.candidates().iter().map(|history| history.lineage).collect(),
             is_continuous: newest
                 .is_some_and(|history| history.state.is_some() || !history.deltas.is_empty()),
             repair: repair
@@ -162,7 +165,7 @@ impl Coverage {
             ..Coverage::without_contents(Verdict::Empty, None, given.now)
         };
         found.verdict = found.judge(if found.is_continuous { given.lag_max } else { given.full_age_max });
-        if catalogue.contender(given.now).is_some() {
+        if catalogue.is_superseded() {
             found.verdict = found.verdict.max(Verdict::Contested);
         }
         found
@@ -222,6 +225,7 @@ impl Coverage {
             damaged: Vec::new(),
             unreadable: Vec::new(),
             forks: Vec::new(),
+            candidates: Vec::new(),
             uncompared: 0,
             users_until: None,
             has_lost_users: false,
@@ -280,10 +284,15 @@ impl Coverage {
 
 /// See [`Coverage::repair`].
 fn repair(catalogue: &Catalogue, Expected { lineage, revision, full, .. }: Expected) -> Option<String> {
-    if let Some(other) = catalogue.lineages.last().filter(|newest| newest.lineage > lineage) {
+    let history = catalogue.history(lineage);
+    // Clusters with the same owner write beside each other.
+    let origin = history.and_then(|history| history.origin);
+    let hides = |other: &&History| {
+        other.lineage > lineage && (other.lineage.cluster == lineage.cluster || other.origin != origin)
+    };
+    if let Some(other) = catalogue.all().rfind(hides) {
         return Some(format!("another process started {} while {lineage} was being written", other.lineage));
     }
-    let history = catalogue.history(lineage);
     let newest = history.and_then(|history| history.fulls.last());
     if newest.is_none_or(|newest| (newest.revision(), newest.time()) < full) {
         return Some(format!(

@@ -27,6 +27,8 @@ pub enum Broken {
     OtherHistory(i64),
     /// The server skipped a revision.
     Skipped(i64),
+    /// The server does not send this revision, because it is too large.
+    TooLarge(i64),
 }
 
 impl std::fmt::Display for Broken {
@@ -39,6 +41,9 @@ impl std::fmt::Display for Broken {
                 write!(f, "the cluster has a different history before revision {next}: it was restored")
             }
             Broken::Skipped(revision) => write!(f, "the member skipped revision {revision}"),
+            Broken::TooLarge(revision) => {
+                write!(f, "revision {revision} is larger than the member's memory for watchers")
+            }
         }
     }
 }
@@ -119,6 +124,19 @@ impl Feed {
     pub fn compacted(&mut self) -> Result<(), Broken> {
         if self.is_short || self.sums.len() < 2 {
             return Err(Broken::Compacted(self.next));
+        }
+        self.is_short = true;
+        Ok(())
+    }
+
+    /// Must be called if the stream has ended because its next revision is too large.
+    ///
+    /// # Errors
+    /// `TooLarge`, unless that revision was only wanted for the comparison.
+    pub(crate) fn too_large(&mut self) -> Result<(), Broken> {
+        let revision = self.follow.next();
+        if self.is_short || revision >= self.next {
+            return Err(Broken::TooLarge(revision));
         }
         self.is_short = true;
         Ok(())
@@ -233,6 +251,16 @@ mod tests {
         let mut other = Feed::new(6, sums());
         other.open();
         assert_eq!(other.hear(reply(&[3], b"y")), Err(Broken::OtherHistory(6)));
+    }
+
+    #[test]
+    fn only_a_large_revision_that_is_needed_ends_the_feed() {
+        let mut feed = Feed::new(6, sums());
+        feed.open();
+        assert_eq!(feed.too_large(), Ok(()));
+        assert_eq!(feed.open().start_revision, 5);
+        feed.hear(reply(&[5, 6], b"x")).unwrap();
+        assert_eq!(feed.too_large(), Err(Broken::TooLarge(7)));
     }
 
     #[test]

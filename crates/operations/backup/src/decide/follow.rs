@@ -80,6 +80,11 @@ impl Follow {
         Follow { next, partial: None }
     }
 
+    /// The first revision that is not complete.
+    pub(crate) fn next(&self) -> i64 {
+        self.next
+    }
+
     /// Adds a change. Returns the previous revision if this change begins a new one.
     ///
     /// # Errors

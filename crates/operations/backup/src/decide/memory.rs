@@ -96,7 +96,8 @@ impl Memory {
 impl Catalogue {
     /// Compares the objects with what the cluster and the location remember, and fills `owed` and `vanished`.
     pub(crate) fn recall(&mut self, documents: &Documents) {
-        let known = merged([&documents.remembered[..], &documents.lost.fulls].concat());
+        let mut known = merged([&documents.remembered[..], &documents.lost.fulls].concat());
+        known.retain(|full| !self.is_aside(&full.lineage.to_string()));
         let expired = documents.retention.map_or_else(Vec::new, |retention| self.expired(&known, retention));
         let spans =
             BTreeMap::from_iter(self.lineages.iter().map(|history| (history.lineage, history.spans())));

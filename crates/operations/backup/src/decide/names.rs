@@ -41,8 +41,6 @@ pub(crate) enum Name {
     Pruned,
     /// What the cluster remembers, and the target no longer holds.
     Lost,
-    /// The note of a cluster that serves, although another has taken its location.
-    Running,
 }
 
 /// Whether an object is compressed, and whether it is encrypted. Compression is applied first.
@@ -84,7 +82,6 @@ const OWNER: &str = "owner/cluster.json";
 const DAMAGE: &str = "checks/damaged.json";
 const PRUNED: &str = "checks/pruned.json";
 const LOST: &str = "checks/lost.json";
-const RUNNING: &str = "checks/running.json";
 
 impl fmt::Display for Lineage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -132,7 +129,6 @@ impl fmt::Display for Name {
             Name::Damage => f.write_str(DAMAGE),
             Name::Pruned => f.write_str(PRUNED),
             Name::Lost => f.write_str(LOST),
-            Name::Running => f.write_str(RUNNING),
         }
     }
 }
@@ -154,7 +150,7 @@ impl Name {
             Name::Full(full, _) | Name::Seal(full) => Some(full.lineage),
             Name::Delta(delta) => Some(delta.lineage),
             Name::State(lineage) | Name::Drill(lineage) => Some(*lineage),
-            Name::Plan(_) | Name::Owner | Name::Damage | Name::Pruned | Name::Lost | Name::Running => None,
+            Name::Plan(_) | Name::Owner | Name::Damage | Name::Pruned | Name::Lost => None,
         }
     }
 
@@ -169,7 +165,6 @@ impl Name {
             DAMAGE => return Some(Name::Damage),
             PRUNED => return Some(Name::Pruned),
             LOST => return Some(Name::Lost),
-            RUNNING => return Some(Name::Running),
             _ => {}
         }
         let (lineage, file) = text.split_once('/')?;

@@ -66,6 +66,14 @@ pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
     Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users, horizon })
 }
 
+/// The lineage that the plan or the operator names.
+pub(super) fn lineage(restore: &Restore, archive: &Archive) -> Option<String> {
+    let word = restore.plan.as_deref().and_then(|id| Word::read(id, &restore.member.initial_cluster));
+    let mut fulls = archive.catalogue.all().flat_map(|history| &history.fulls);
+    let full = word.and_then(|word| fulls.find(|full| full.time() == word.full_time));
+    full.map(|full| full.lineage().to_string()).or_else(|| restore.lineage.clone())
+}
+
 fn gone(url: &str, time: Time) -> Error {
     Error::Missing(format!(
         "the full backup of the plan, from {time}, is not at {url}: restore all members again"
@@ -131,7 +139,7 @@ fn make(restore: &Restore, archive: &Archive) -> Result<Chosen> {
             }
         },
     };
-    let newest = archive.catalogue.lineages.iter().filter_map(crate::History::newest).max();
+    let newest = archive.catalogue.all().filter_map(crate::History::newest).max();
     let raised_to = if restore.keep_revisions {
         None
     } else {
@@ -190,13 +198,11 @@ impl Chosen {
         let amended = amendment.filter(|amendment| !amendment.is_empty()).map(Amendment::digest);
         plan.look_ahead = self.horizon.zip(amended).map(|(horizon, digest)| LookAhead { horizon, digest });
         let is_alone = !plan.initial_cluster.contains(',');
-        if is_alone && !plan.token.is_empty() {
-            return None;
-        }
         let token = if plan.token.is_empty() || restore.plan.is_some() {
             RandomState::new().hash_one(plan.time.0)
         } else {
-            // Members that were restored to different states must not form a cluster, whatever their token.
+            // Members that were restored to different states must not form a cluster, whatever their token. Nor may a
+            // copy get the id of the original, whose backup it would continue.
             let state = Word::of(plan, 0).write(&plan.initial_cluster);
             let sum = digest(&SHA256, format!("{state} {}", plan.token).as_bytes());
             sum.as_ref().iter().take(8).fold(0, |token, byte| token << 8 | u64::from(*byte))

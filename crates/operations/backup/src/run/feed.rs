@@ -104,7 +104,11 @@ impl Watched {
                 let reason = format!("{reason}: a backup needs a user with the role root");
                 return Err(Ended::Refused(client::Error::WatchCanceled(reason).into()));
             }
-            Ok(None) | Err(_) => {}
+            Err(error) if error.reason() == Some(Reason::RevisionTooLarge) => self.feed.too_large()?,
+            // The member or the connection is gone.
+            Ok(None) => {}
+            Err(error) if error.is_unanswered() => {}
+            Err(error) => return Err(Ended::Refused(error.into())),
         }
         self.watch = None;
         tokio::time::sleep(PAUSE).await;

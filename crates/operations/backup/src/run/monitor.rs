@@ -146,6 +146,7 @@ impl Monitor {
         // Wait for the cluster's id, because without it another cluster's backup could pass the inspection. The wait
         // has a timeout, because the cluster may be down.
         let _ = timeout(FIRST_ANSWER, self.is_due.notified()).await;
+        let mut inspected = None;
         let mut reported = None;
         let mut on_report = |found: Inspection| {
             // A loss persists across inspections, and counts as one failure.
@@ -161,10 +162,14 @@ impl Monitor {
         let failed = |error, obstacle| Inspection::failed(error, obstacle, crate::clock());
         loop {
             let begun = tokio::time::Instant::now();
-            let (writer, is_writing, expected) = {
+            let (writer, is_writing, expected, cluster) = {
                 let shared = self.shared();
-                (shared.writer, shared.is_writing, shared.expected)
+                (shared.writer, shared.is_writing, shared.expected, shared.cluster)
             };
+            let own = cluster.map_or_else(|| target.clone(), |cluster| target.of_cluster(cluster));
+            if std::mem::replace(&mut inspected, cluster) != cluster {
+                inspector = Inspector::new(&own);
+            }
             let recalled = self.recall(target, is_writing).await;
             if let Some((_, _, recalled)) = &recalled {
                 inspector.remember(recalled.memory.fulls.clone(), settings.retention);
@@ -197,7 +202,7 @@ impl Monitor {
             };
             let found;
             (inspector, found) =
-                looked.unwrap_or_else(|error| (Inspector::new(target), failed(error.to_string(), None)));
+                looked.unwrap_or_else(|error| (Inspector::new(&own), failed(error.to_string(), None)));
             let found = self.pass_on(writer, found);
             let is_settled = is_writing || found.coverage.verdict == crate::Verdict::Current;
             on_report(found.clone());
@@ -252,11 +257,7 @@ impl Monitor {
             shared.loss = Some(Loss { reason, fork: found.coverage.forks.first().cloned() });
             self.has_found_loss.notify_one();
         }
-        let other =
-            found.coverage.cluster().filter(|stored| shared.cluster.is_some_and(|own| own != *stored));
-        let other =
-            other.map(|other| format!("the newest backup in that location belongs to cluster {:x}", other.0));
-        match shared.refusal.clone().or(other) {
+        match shared.refusal.clone() {
             Some(reason) => {
                 Inspection { coverage: Coverage::foreign(reason, found.coverage.checked), archive: None }
             }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use client::Code;
 
 use crate::{
-    Cause, FORMAT, Fork, State, Target,
+    Cause, FORMAT, State, Target,
     archive::Archive,
     belonging::{
         owner::Claim,
         rival::{self, Role},
     },
     decide::{
-        catalogue::{Full, History},
+        catalogue::{Full, History, Marker, View},
         chain::Chain,
         feed::Feed,
         follow::RevisionSum,
@@ -59,7 +59,13 @@ pub(crate) struct Start {
     pub(crate) doubts_users: bool,
 }
 
-/// Decides whether the last lineage continues, or a new one begins. `fork` is one that an inspection has found.
+/// A lineage that the last writer has found it cannot continue.
+pub(crate) struct DeadEnd {
+    pub(crate) lineage: Lineage,
+    pub(crate) reason: String,
+}
+
+/// Decides whether the cluster's last lineage continues, or a new one begins.
 ///
 /// # Errors
 /// If the target or the cluster cannot be read, or the target belongs to another cluster.
@@ -67,14 +73,14 @@ pub(crate) async fn start(
     source: &Source,
     target: &Target,
     role: Role,
-    fork: Option<&Fork>,
+    dead_end: Option<DeadEnd>,
 ) -> Result<Start> {
     let mut archive = read(target).await?;
     let listed = tokio::time::Instant::now();
     let mut at = source.ask().await?;
-    rival::check_alone(source, &archive, &at).await?;
+    rival::check_unbarred(source, &archive).await?;
     let mut has_waited = false;
-    for history in archive.catalogue.lineages.iter().filter(|history| history.lineage.cluster == at.cluster) {
+    for history in archive.catalogue.all().filter(|history| history.lineage.cluster == at.cluster) {
         let silence =
             history.state.map_or(0, |state| remaining_silence(&state, crate::clock(), target.pace()));
         has_waited |=
@@ -88,16 +94,17 @@ pub(crate) async fn start(
     let memory = memory::recall(source, at.cluster, target).await?.memory;
     let claim = Claim::new(source, &archive, &at, memory.owner).await?;
     archive.target = claim.mask(archive.target);
+    let all = archive;
+    let archive = all.viewed(View::Only(at.cluster));
     let last = archive.catalogue.lineages.last().cloned();
     // The names of vanished lineages are not used again: their objects may return.
-    let known = memory.fulls.iter().map(|full| &full.lineage).chain(&archive.catalogue.foreign);
-    let numbers = last.iter().map(|last| &last.lineage).chain(known).map(|lineage| lineage.number);
-    let number = numbers.max().unwrap_or(0).saturating_add(1);
-    let fork = fork.filter(|fork| last.as_ref().is_some_and(|last| last.lineage == fork.lineage));
-    let anew = match (&last, fork) {
-        (None, _) if memory.fulls.is_empty() => "there is no backup yet".to_owned(),
+    let numbers = memory.fulls.iter().map(|full| full.lineage.number.saturating_add(1));
+    let number = numbers.fold(archive.catalogue.next_number(), u32::max);
+    let dead_end = dead_end.filter(|end| last.as_ref().is_some_and(|last| last.lineage == end.lineage));
+    let anew = match (&last, dead_end) {
+        (None, _) if memory.fulls.is_empty() => "the cluster has no backup there yet".to_owned(),
         (None, _) => "the location is empty, but the cluster has had a backup there".to_owned(),
-        (_, Some(fork)) => fork.text(),
+        (_, Some(end)) => end.reason,
         (Some(history), None) => match prove(source, &archive, history, &at).await? {
             Ok(start) => {
                 let earlier = match role {
@@ -114,15 +121,20 @@ pub(crate) async fn start(
             Err(reason) => reason,
         },
     };
-    let target = claim.begin(source, archive.clone(), &at).await?;
+    let target = claim.begin(source, all, &at).await?.of_cluster(at.cluster);
     // A new lineage hides the last one, so no clock is trusted to show that its writer is gone.
-    if let Some(history) = last.filter(|last| last.lineage.cluster == at.cluster) {
+    if let Some(history) = last {
         let silence = Duration::from_millis(silence_max(target.pace())).saturating_sub(listed.elapsed());
         if rival::await_silence(source, &archive, &history, role, silence).await? {
             at = source.ask().await?;
         }
     }
     let lineage = Lineage { number, cluster: at.cluster };
+    // Without a quorum, no lineage is begun beside others.
+    if !archive.catalogue.is_settled_on(at.cluster) && !source.is_without_quorum {
+        let target = target.clone();
+        blocking(move || target.create(&Marker::Unconfirmed(lineage).name(), b"")).await?;
+    }
     let state = match role {
         Role::Writer { lease } => Some(claim_lineage(&target, lineage, &at, lease).await?),
         Role::Guest => None,
@@ -234,9 +246,6 @@ async fn go_on(
     let Some(newest) = history.newest() else {
         return Ok(Err("the last lineage has no full backup".to_owned()));
     };
-    if history.lineage.cluster != at.cluster {
-        return Ok(Err("the last lineage belongs to another cluster, or predates a restore".to_owned()));
-    }
     if history.origin.zip(archive.target.origin).is_some_and(|(stored, own)| stored != own) {
         return Ok(Err("the last lineage has a different owner".to_owned()));
     }

@@ -13,6 +13,7 @@ use crate::{
     belonging::rival::Role,
     decide::{
         catalogue::Full,
+        feed::Broken,
         jobs::Job,
         names::Lineage,
         retention::judged_at,
@@ -23,10 +24,10 @@ use crate::{
     run::{
         Settings,
         ask::{Asked, Asker},
-        feed::Watched,
+        feed::{self, Watched},
         monitor::{Loss, Monitor},
         obstacles::Task,
-        resume,
+        resume::{self, DeadEnd},
     },
     source::{Source, UsersSeen},
 };
@@ -72,6 +73,8 @@ struct Shell<'a> {
 enum Ended {
     /// Data that the writer had stored is missing from the target.
     Loss(Loss),
+    /// The cluster has the next revision, but will not send it. Only a new lineage gets past it.
+    Impassable(Broken),
     Failed(Error),
 }
 
@@ -95,17 +98,17 @@ pub(super) async fn write(
     report: &Report,
     mut stop: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<()> {
-    let mut last_loss: Option<Loss> = None;
+    let mut repairs = false;
+    let mut dead_end = None;
     loop {
-        let fork = last_loss.as_ref().and_then(|loss| loss.fork.as_ref());
         let start = tokio::select! {
             () = stop.as_mut() => return Ok(()),
-            start = resume::start(source, &settings.target, Role::Writer { lease }, fork) => start,
+            start = resume::start(source, &settings.target, Role::Writer { lease }, dead_end.take()) => start,
         };
         monitor.hear(&start);
         monitor.note(Task::Start, &settings.target, &start);
-        let mut shell =
-            Shell::new(settings, source.clone(), monitor, report, start?, last_loss.is_some(), lease);
+        let mut shell = Shell::new(settings, source.clone(), monitor, report, start?, repairs, lease);
+        let lineage = shell.lineage;
         let ended = tokio::select! {
             () = stop.as_mut() => Ok(()),
             ended = shell.run() => ended,
@@ -131,7 +134,12 @@ pub(super) async fn write(
                 report(Event::Trouble(format!(
                     "the backup at {url}: {reason}; a new full backup repairs it"
                 )));
-                last_loss = Some(loss);
+                repairs = true;
+                dead_end = loss.fork.map(|fork| DeadEnd { lineage: fork.lineage, reason: fork.text() });
+            }
+            Err(Ended::Impassable(broken)) => {
+                report(Event::Trouble(format!("{broken}; the backup continues with a new full backup")));
+                dead_end = Some(DeadEnd { lineage, reason: broken.to_string() });
             }
         }
     }
@@ -208,6 +216,9 @@ impl Shell<'_> {
             tokio::select! {
                 next = self.watched.next(), if self.writer.has_room() => {
                     let now = self.now();
+                    if let Err(feed::Ended::Broken(broken @ Broken::TooLarge(_))) = next {
+                        return Err(Ended::Impassable(broken));
+                    }
                     let mut next = Some(next?);
                     // Takes all revisions that were already received.
                     while let Some((whole, leases)) = next {
@@ -416,7 +427,7 @@ fn millis(time: Duration) -> Millis {
 fn prune(settings: &Settings, lineage: Lineage, now: Time) -> Result<usize> {
     let read = || Archive::read(&settings.target);
     let archive = read()?;
-    // Another writer has begun. The location may be its own.
+    // Another writer has begun.
     if archive.catalogue.lineages.last().is_some_and(|newest| newest.lineage > lineage) {
         return Ok(0);
     }

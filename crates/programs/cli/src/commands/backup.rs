@@ -12,6 +12,7 @@ pub(crate) mod past;
 mod progress;
 mod prune;
 mod restore;
+pub(super) mod successor;
 pub(crate) mod undo;
 mod write;
 
@@ -124,6 +125,7 @@ fn settings(context: &Context) -> Done<Settings> {
         retention: retention.unwrap_or_default(),
         check_every: Duration::from_nanos(check_every.unwrap_or(0).unsigned_abs()),
         member: None,
+        peer_urls: None,
     })
 }
 
@@ -134,7 +136,7 @@ fn bytes(number: u64) -> i64 {
 pub(crate) async fn list(context: Context) -> Done {
     let archive = Archive::read(&existing_target(&context)?)?.without_noted_damage();
     let mut rows = Vec::new();
-    for history in &archive.catalogue.lineages {
+    for history in archive.catalogue.all() {
         let spans = history.spans();
         for full in &history.fulls {
             let inside = spans.iter().find(|(first, last)| (*first..=*last).contains(&full.revision()));

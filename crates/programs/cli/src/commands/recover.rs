@@ -177,6 +177,7 @@ pub(crate) async fn apply(context: Context) -> Done {
         );
     }
     goal.reached()?;
+    super::backup::successor::after_recovery(&context, &survivor, &dir, wal_dir.as_deref())?;
     let row = Row::new(
         [
             ("member", json!(survivor.name)),

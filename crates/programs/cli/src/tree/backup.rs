@@ -64,7 +64,13 @@ static RUN: Command<Run> = Command {
 static NOW: Command<Run> = Command {
     name: "now",
     short: "Take a full backup now",
-    flags: &[TO, INSTANCE_CREDENTIALS, COMPRESS, ENCRYPT_TO],
+    flags: &[
+        TO,
+        INSTANCE_CREDENTIALS,
+        COMPRESS,
+        ENCRYPT_TO,
+        flag::TAKE_OVER.help("confirm this cluster as the one whose state restores from this location give"),
+    ],
     positional: Positional::Never,
     example: "  mainstay backup now --to /var/backups/etcd",
     action: run!(backup::now),

@@ -51,6 +51,7 @@ static APPLY: Command<Run> = Command {
         encryption::KEY_COMMAND,
         encryption::KMS_SOCKET,
         encryption::KEY_TIMEOUT,
+        flag::TAKE_OVER.help("confirm the new cluster as the successor, whose state later restores from the old cluster's backup give"),
         flag::KEEP_REVISIONS.help("continue at the survivor's revision; watchers and caches that have seen later revisions will not notice the recovery"),
     ],
     positional: Positional::Exactly(1),

@@ -26,6 +26,7 @@ pub(super) static RESTORE: Command<Run> = Command {
         flag::AT.help("the state at a time, such as 2h, 09:48, \"yesterday 14:00\" or 2026-12-21T04:05:06Z"),
         flag::REVISION.help("the state at a revision").alias("rev"),
         flag::LINEAGE.help("restore from this lineage only, by its name in `mainstay backup list`"),
+        flag::TAKE_OVER.help("confirm the new cluster as the successor, whose state later restores from this backup give; not for a practice copy"),
         flag::SIDE.help("which history to restore, if a lineage holds two; without it, the error lists them"),
         flag::EXACT.help("restore the keys as they were: also locks that have ended since, and no later limits or removals of members"),
         flag::KEEP_REVISIONS.help("continue at the restored revision, with its exact keys; watchers and caches then do not notice the restore"),

@@ -15,7 +15,8 @@ impl Catalogue {
             plans: documents.plans.clone(),
             damaged: documents.damaged.clone(),
             owner_key: documents.owner_key.clone(),
-            running: documents.running,
+            markers: documents.markers.clone(),
+            view: documents.view,
             ..Catalogue::default()
         };
         let mut by_lineage: BTreeMap<Lineage, Vec<&(Name, u64)>> = BTreeMap::new();
@@ -44,6 +45,7 @@ impl Catalogue {
             let reason = "it names a cluster that did not write the newest lineage";
             found.damaged.insert(Name::Owner, reason.to_owned());
         }
+        found.narrow();
         found.recall(documents);
         found
     }

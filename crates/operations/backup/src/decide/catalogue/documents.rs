@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::Running;
+use super::{Marker, View};
 use crate::decide::{
     chain::Link,
     delta::HashRecord,
@@ -236,7 +236,8 @@ pub(crate) struct Documents {
     /// See [`Owner::key`].
     pub(crate) owner_key: Option<String>,
     pub(crate) lost: Lost,
-    pub(crate) running: Option<Running>,
+    pub(crate) markers: BTreeSet<Marker>,
+    pub(crate) view: View,
     /// What the cluster remembers, and its retention policy. Only known to processes that back it up.
     pub(crate) remembered: Vec<KnownFull>,
     pub(crate) retention: Option<Retention>,

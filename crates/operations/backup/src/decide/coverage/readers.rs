@@ -48,7 +48,7 @@ impl MemberAnswer {
         let (agreeing, differing): (Vec<_>, Vec<_>) =
             readers.iter().partition(|reader| reader.agrees_with(&lead));
         let mut summary = lead.summary.clone();
-        // An answer that was kept in a key has no details.
+        // The error is listed below, with the name of its member.
         let own_error = summary.obstacle.as_ref().map(ToString::to_string);
         summary.details.retain(|line| Some(line) != own_error.as_ref());
         if let Some(verdict) = differing.iter().map(|reader| reader.doubt(&lead)).max() {

@@ -165,7 +165,7 @@ impl Verdict {
                 "verify the backup to see which objects cannot be read, and why; the member's log names them too"
             }
             Verdict::Contested => {
-                "if the restored cluster is a practice copy, stop it, and rename owner/cluster.json in the location to owner/free; if it has replaced the original, stop the original's members"
+                "stop this cluster, or give it a location of its own; if it is the one in use, take a full backup of it with --take-over"
             }
             Verdict::Misplaced => "correct --backup-to; the member's log has the likely spelling",
             Verdict::Unconfirmed => {
@@ -179,7 +179,7 @@ impl Verdict {
                 "a running writer takes a new full backup by itself; if this persists, read its log, or start a writer"
             }
             Verdict::Foreign => {
-                "give each cluster, and each copy of a cluster, a location of its own; after a restore, wait a minute. If this lasts and the location should be this cluster's, stop any other cluster that writes there, and rename owner/cluster.json there to owner/free"
+                "give each cluster, and each copy of a cluster, a location of its own; if the location should be this cluster's, stop any other cluster that writes there, and rename owner/cluster.json there to owner/free"
             }
             Verdict::Unknown => {
                 "check that the location is mounted or reachable; the writer's log has the error"
@@ -238,6 +238,12 @@ impl Coverage {
                 )),
             }
         }
+        if !self.candidates.is_empty() {
+            let lineages = Vec::from_iter(self.candidates.iter().map(ToString::to_string)).join(" or ");
+            lines.push(format!(
+                "no successor is confirmed, so a restore must choose {lineages}: take a full backup of the cluster in use with --take-over"
+            ));
+        }
         lines.extend(self.lost_users());
         for word in [LOST, NOT_COVERED, NOT_KEPT] {
             let gaps: Vec<&Gap> = self.gaps.iter().filter(|gap| gap.word() == word).collect();
@@ -294,7 +300,8 @@ fn headline(
                 .to_owned()
         }
         Verdict::Contested => {
-            "a restored cluster writes this backup, but the original runs again, and has no backup".to_owned()
+            "another cluster was confirmed for this location, so a restore does not give this one's data"
+                .to_owned()
         }
         Verdict::Unconfirmed => "the members do not see the same backup".to_owned(),
         Verdict::Forked => "the backup holds two different histories".to_owned(),

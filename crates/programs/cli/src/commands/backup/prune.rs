@@ -130,12 +130,16 @@ fn policy(keep: Retention, is_given: bool, stored: Option<Retention>) -> (Retent
 /// The objects that retention does not keep.
 fn by_retention(target: &Target, keep: Retention, is_given: bool) -> Done<Planned> {
     let archive = Archive::read(target)?;
+    if let Some(name) = archive.catalogue.damaged_state().filter(|_| !is_given) {
+        return Err(Failed::new(format!("the writer's policy is unknown, because {name} cannot be used"))
+            .next("--keep with the policy"));
+    }
     let (retention, origin) = policy(keep, is_given, archive.catalogue.retention());
     output::eprint_text(&format!("keeping {retention}: {origin}\n"));
     let lineages = archive.catalogue.lineages.iter().map(|history| history.lineage);
     for lineage in lineages.filter(|lineage| archive.catalogue.is_held(*lineage)) {
         output::eprint_text(&format!(
-            "keeping all of lineage {lineage}: its cluster was replaced, and has run within the last week\n"
+            "keeping all of lineage {lineage}: no successor of its cluster is confirmed\n"
         ));
     }
     let thins = match archive.without_noted_damage().would_thin(retention, backup::clock()) {

@@ -4,13 +4,13 @@ mod amended;
 
 use std::path::Path;
 
-use advice::{Advice, Cluster, local, mainstay};
-use backup::{Access, Amendment, Replaced, Restore, Restored};
+use advice::{Cluster, local, mainstay};
+use backup::{Access, Amendment, Restore, Restored};
 use cmdline::typed;
 use serde_json::json;
 use snapshots::NewMember;
 
-use super::{access, bytes, certified, doubts::Doubts, past, side, span, target, until};
+use super::{access, bytes, certified, doubts::Doubts, past, side, span, successor, target, until};
 use crate::{
     change::Goal,
     commands::encryption,
@@ -74,9 +74,11 @@ pub(crate) async fn run(context: Context) -> Done {
         }
         .encrypted(encryption::key(&context)?.as_ref())?,
     };
+    let restore = successor::choose(&context, restore)?;
     let begun = std::time::Instant::now();
     let restored = past::with_progress("restoring", |print| backup::restore(&restore, print))?;
     past::with_progress("checking the directory", |_| check(&restored, &restore.member))?;
+    successor::after_restore(&context, &restore, &restored)?;
     if let Some(doubt) = odd_place(&restore.member.data_dir, restore.target.directory()) {
         output::eprint_text(&format!("Warning: {doubt}\n"));
     }
@@ -84,7 +86,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let amendment = restored.amendment.as_ref().unwrap_or(&unchanged);
     let later = restored.amendment.as_ref();
     Doubts {
-        newer: Vec::from_iter(restored.replaced.filter(|_| restore.lineage.is_none()).map(of_successor)),
+        newer: Vec::new(),
         leased: Some((restored.leased, amended::known_of_leases(restored.plan.revision, later))),
         revoked_after: cluster.contains("https://").then(|| amended::end_of_revocations(later).to_owned()),
         has_later_users: restored.has_later_users,
@@ -148,16 +150,6 @@ fn odd_place(data_dir: &str, backup: Option<&Path>) -> Option<String> {
     made.starts_with(backup?.canonicalize().ok()?).then(|| {
         format!("{shown} is inside the backup, and would be lost or copied with it: move it before you start the member")
     })
-}
-
-/// The warning for a state that a practice copy may have written.
-fn of_successor(Replaced { lineage, until, has_returned }: Replaced) -> Advice {
-    let returned = if has_returned { ", although that one has run again since" } else { "" };
-    Advice::from(format!(
-        "this state is of a restored cluster, which took the location from cluster {:x} after {until}{returned}. If it was only \
-         a practice copy, restore again with --lineage {lineage}",
-        lineage.cluster.0
-    ))
 }
 
 /// Fails unless a member can start from the directory, with the state of the plan.

@@ -5,16 +5,17 @@ use std::{
     time::Duration,
 };
 
-use backup::{Archive, Coverage, Depth, Event, Inspector, Target, Verdict};
+use backup::{Archive, Coverage, Depth, Event, Inspector, Lineage, Target, Verdict};
 use client::Interrupt;
 use os::IgnorePoison;
 use serde_json::json;
 
-use super::{bytes, progress::ProgressPrinter, settings};
+use super::{bytes, progress::ProgressPrinter, settings, successor};
 use crate::{
     change::Goal,
     context::Context,
     fail::{Done, Failed},
+    flag,
     output::{self, size},
     table::Row,
 };
@@ -30,6 +31,8 @@ struct Outcome {
     unfinished: Option<String>,
     /// The last inspection, if it has found the backup of another cluster.
     foreign: Option<Coverage>,
+    /// The lineage that this process has written last.
+    lineage: Option<Lineage>,
 }
 
 impl Outcome {
@@ -37,7 +40,8 @@ impl Outcome {
         match event {
             Event::Unfinished(reason) => self.unfinished = Some(reason.clone()),
             // The next writer stores them.
-            Event::Begins { .. } | Event::Waits => self.unfinished = None,
+            Event::Begins { lineage, .. } => (self.unfinished, self.lineage) = (None, Some(*lineage)),
+            Event::Waits => self.unfinished = None,
             Event::Inspected(found) => {
                 self.foreign = (found.coverage.verdict == Verdict::Foreign).then(|| found.coverage.clone());
             }
@@ -62,7 +66,7 @@ pub(crate) async fn run(context: Context) -> Done {
     };
     backup::run(settings, report, async { interrupt.wait().await }).await?;
     printer.line("stopped");
-    let Outcome { unfinished, foreign } = std::mem::take(&mut *outcome.lock().ignore_poison());
+    let Outcome { unfinished, foreign, lineage } = std::mem::take(&mut *outcome.lock().ignore_poison());
     let mut goal = Goal::new();
     if let Some(reason) = unfinished {
         goal.left(format!("the last changes are not stored: {reason}"), RESUME);
@@ -70,7 +74,7 @@ pub(crate) async fn run(context: Context) -> Done {
     }
     let coverage = match foreign {
         Some(coverage) => coverage,
-        None => look(target).await,
+        None => look(lineage.map(|lineage| target.of_cluster(lineage.cluster)).unwrap_or(target)).await,
     };
     // A doubtful location was warned of at the start.
     if coverage.verdict.loses_writes() && coverage.verdict != Verdict::Misplaced {
@@ -105,6 +109,9 @@ pub(crate) async fn now(context: Context) -> Done {
     let mut goal = Goal::new();
     match Archive::read(&target).and_then(|archive| archive.check_stored(&full)) {
         Ok(()) => {
+            if context.flags.get(flag::TAKE_OVER) {
+                successor::confirm(&target, full.lineage().cluster, None)?;
+            }
             let row = Row::new(
                 [
                     ("revision", json!(full.revision())),

@@ -1,0 +1,169 @@
+//! `--take-over`, and the choice that a restore needs while no cluster in a location is confirmed as the successor.
+
+use std::path::Path;
+
+use advice::{Advice, advice, mainstay};
+use backup::{Access, Archive, History, Restore, Restored, Target, Until};
+use etcdutl::Survivor;
+use types::ClusterId;
+
+use super::own;
+use crate::{
+    change::Goal,
+    commands::encryption,
+    context::Context,
+    fail::{Done, Failed},
+    flag,
+    output::{self, quoted},
+};
+
+/// Refuses a restore that could mean several clusters.
+pub(super) fn choose(context: &Context, restore: Restore) -> Done<Restore> {
+    if restore.lineage.is_some() || restore.plan.as_deref().is_some_and(|plan| plan != "new") {
+        return Ok(restore);
+    }
+    let catalogue = Archive::read(&restore.target)?.catalogue;
+    let has_state = |history: &History| match restore.until {
+        Until::Newest => !history.fulls.is_empty(),
+        Until::Time(time) => history.fulls.first().is_some_and(|full| full.time() <= time),
+        Until::Revision(revision) => {
+            history.spans().iter().any(|(first, last)| (first..=last).contains(&&revision))
+        }
+    };
+    let of_cluster = |newest: &History| {
+        catalogue
+            .all()
+            .rfind(|history| history.lineage.cluster == newest.lineage.cluster && has_state(history))
+    };
+    let choices = Vec::from_iter(catalogue.candidates().into_iter().filter_map(of_cluster));
+    let confirmed = catalogue.confirmed();
+    if choices.len() < 2 {
+        let only = choices.first().copied().or(confirmed);
+        let target = only.map_or(restore.target.clone(), |history| restore.target.around(history.lineage));
+        return Ok(Restore { target, ..restore });
+    }
+    let choice = |history: &History| {
+        let lineage = history.lineage;
+        let is_confirmed = confirmed.is_some_and(|confirmed| confirmed.lineage.cluster == lineage.cluster);
+        let role =
+            if is_confirmed { "the last confirmed cluster" } else { "a restored or recovered cluster" };
+        let written = history.last_sign().unwrap_or_default();
+        let (from, dir) = (quoted(context.flags.get(flag::FROM)), quoted(context.flags.get(flag::DATA_DIR)));
+        let other_flags = other_flags(context);
+        advice!(
+            "for {role}, last written at {written}:\n         {}",
+            mainstay!("restore --from {from} --data-dir {dir} --lineage {lineage}{other_flags}")
+        )
+    };
+    Err(Failed::new(format!(
+        "several clusters have backed up to {}, and none is confirmed as the successor: one may be a practice copy",
+        restore.target.url()
+    ))
+    .next(Advice::join(choices.into_iter().map(choice), "\n       ")))
+}
+
+/// The given flags of a restore, except those that [`choose`] writes itself.
+fn other_flags(context: &Context) -> String {
+    let is_other =
+        |name| ![flag::FROM.0, flag::DATA_DIR.0].contains(&name) && !name.starts_with("encryption-");
+    let entries = context.flags.iter().filter(|entry| is_other(entry.flag.name));
+    let given =
+        entries.filter(|entry| !entry.inherited || entry.flag.name == flag::CERTS_DIR.0).flat_map(|entry| {
+            entry.given.iter().map(|value| format!(" --{}={}", entry.flag.name, quoted(value)))
+        });
+    given.collect::<String>() + &encryption::key_flags(context)
+}
+
+/// Confirms the new cluster, or says how to do that later.
+pub(super) fn after_restore(context: &Context, restore: &Restore, restored: &Restored) -> Done {
+    let location = context.flags.get(flag::FROM);
+    if !context.flags.get(flag::TAKE_OVER) {
+        // The first member's restore decides for all.
+        if restore.plan.as_deref().is_none_or(|plan| plan == "new") {
+            remind(context, location);
+        }
+        return Ok(());
+    }
+    let wal_dir = Some(Path::new(&restore.member.wal_dir)).filter(|dir| !dir.as_os_str().is_empty());
+    let cluster = cluster_in(context, Path::new(&restore.member.data_dir), wal_dir)?;
+    let made_from = backup::Lineage::try_from(restored.plan.lineage.clone()).map_err(Failed::new)?.cluster;
+    or_later(location, confirm(&restore.target, cluster, Some(made_from)))
+}
+
+/// Like [`after_restore`], for each location of the survivor's cluster.
+pub(in crate::commands) fn after_recovery(
+    context: &Context,
+    survivor: &Survivor,
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Done {
+    let named = context.named();
+    // The context's location is the one that is right for this machine.
+    let urls = named
+        .and_then(|entry| entry.backup.clone())
+        .map_or(survivor.backups.locations.clone(), |url| vec![url]);
+    if !context.flags.get(flag::TAKE_OVER) {
+        if !urls.is_empty() {
+            remind(context, "BACKUP");
+        }
+        return Ok(());
+    }
+    if urls.is_empty() {
+        return or_later("BACKUP", Err(Failed::new("the survivor's data names no backup")));
+    }
+    let access = Access { instance_credentials: named.is_some_and(|entry| entry.instance_credentials) };
+    let (made_from, cluster) = (id(&survivor.cluster)?, cluster_in(context, data_dir, wal_dir)?);
+    let confirmed = urls.iter().try_for_each(|url| {
+        let (location, target) = own::located(url, |location| Ok(Target::open_with(location, access)?))?;
+        if Archive::read(&target)?.catalogue.all().all(|history| history.lineage.cluster != made_from) {
+            return Err(Failed::new(format!("{location} holds no backup of the survivor's cluster")));
+        }
+        confirm(&target, cluster, Some(made_from))
+    });
+    or_later("BACKUP", confirmed)
+}
+
+pub(super) fn confirm(target: &Target, cluster: ClusterId, made_from: Option<ClusterId>) -> Done {
+    backup::confirm_successor(target, cluster, made_from)?;
+    output::eprint_text(&format!(
+        "cluster {:x} is confirmed for the backup at {}\n",
+        cluster.0,
+        target.url()
+    ));
+    Ok(())
+}
+
+fn cluster_in(context: &Context, data_dir: &Path, wal_dir: Option<&Path>) -> Done<ClusterId> {
+    id(&Survivor::read(data_dir, wal_dir, encryption::key(context)?.as_ref())?.cluster)
+}
+
+fn id(text: &str) -> Done<ClusterId> {
+    u64::from_str_radix(text, 16)
+        .map(ClusterId)
+        .map_err(|_| Failed::new(format!("{text:?} is not a cluster id")))
+}
+
+fn later(location: &str) -> Advice {
+    advice!("once it runs, `{}`", mainstay!("backup now --to {} --take-over", quoted(location)))
+}
+
+fn remind(context: &Context, location: &str) {
+    context.tell(advice!(
+        "Unless the new cluster is a practice copy, confirm it as the successor: {}\n",
+        later(location)
+    ));
+}
+
+fn or_later(location: &str, confirmed: Done) -> Done {
+    let mut goal = Goal::new();
+    if let Err(failed) = confirmed {
+        goal.left(
+            format!(
+                "the data directory is ready, but the new cluster is not confirmed as the successor: {}",
+                failed.what
+            ),
+            advice!("start the member; {}", later(location)),
+        );
+    }
+    goal.reached()
+}
