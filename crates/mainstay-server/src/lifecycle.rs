@@ -4,6 +4,7 @@ pub(crate) mod cure;
 pub(crate) mod founding;
 pub(crate) mod key_wait;
 pub(crate) mod life;
+pub(crate) mod lost_disks;
 pub(crate) mod running;
 pub(crate) mod starting;
 pub(crate) mod stop;

@@ -46,6 +46,9 @@ impl Running {
     /// # Errors
     /// Fails if the directory is unusable, or if a listener cannot be opened.
     pub(crate) fn from_plan(plan: Plan, setup: &Setup, stop: &Stop) -> Result<Option<Running>> {
+        if !crate::lifecycle::lost_disks::check(&plan, setup, stop)? {
+            return Ok(None);
+        }
         let Plan { node: mut config, peers, checks, network } = plan;
         // Asks the other members before opening the listeners. Otherwise members that start together would wait for
         // each other.
