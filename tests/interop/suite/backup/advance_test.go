@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,8 +21,15 @@ import (
 // until the backup has advanced twice among them, and at least for BACKUP_CRASH_SECONDS.
 func TestCrashLoop(t *testing.T) {
 	t.Parallel()
+	// Each start of a lone member is an election, which renews the lease of its former lock.
+	t.Run("lone", func(t *testing.T) { crashLoop(t, 1) })
+	t.Run("three", func(t *testing.T) { crashLoop(t, 3) })
+}
+
+func crashLoop(t *testing.T, members int) {
+	t.Parallel()
 	ours, target := harness.MustTarget(t), t.TempDir()
-	cluster := harness.StartCluster(t, []string{"--backup-to", target}, ours, ours, ours)
+	cluster := harness.StartCluster(t, []string{"--backup-to", target}, slices.Repeat([]harness.Binary{ours}, members)...)
 	reached(t, target, 1)
 	first := putAndWait(t, cluster.Members[0].Client(t), target, "before")
 
@@ -43,10 +51,14 @@ func TestCrashLoop(t *testing.T) {
 	// Only writes from after a whole round of kills count, which no writer has survived.
 	var awaited int64
 	for beat := time.Tick(time.Second); advances < 2 || time.Since(begun) < least; <-beat {
-		victim := kills % 3
+		victim := kills % members
 		cluster.Members[victim].Kill()
 		cluster.Revive(victim, ours)
 		kills++
+		if members == 1 {
+			// On a slow machine the start alone takes a second, and there is no other member to write meanwhile.
+			beat = time.After(time.Second)
+		}
 		call(cluster.Members[victim], func(ctx context.Context, c *harness.Client) {
 			if put, err := c.KV.Put(ctx, &pb.PutRequest{Key: fmt.Append(nil, "n", kills)}); err == nil {
 				acknowledged = append(acknowledged, write{time.Now(), put.Header.Revision})

@@ -212,7 +212,7 @@ func TestClaimsOfSnapshots(t *testing.T) {
 
 	next.delete("second", "")
 	next.put("mainstay/removed/db4", 0)
-	mainstay(t, "backup", "now", "--to", target, "--endpoints", next.addr)
+	mainstay(t, "backup", "now", "--to", target, "--endpoints", next.addr, "--take-over")
 	again, _, _ := startRestored(t, earlier...)
 	again.has("data mainstay/removed/db4 stays 3")
 }

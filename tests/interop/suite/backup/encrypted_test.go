@@ -167,7 +167,7 @@ func testOriginal(t *testing.T, target, keyFile string) {
 	sealName := strings.TrimSuffix(names[0], ".db.gz.age") + ".json"
 	var seal map[string]any
 	sealText, err := os.ReadFile(sealName)
-	if err != nil || json.Unmarshal(sealText, &seal) != nil {
+	if err != nil || json.Unmarshal(withoutChecksum(sealText), &seal) != nil {
 		t.Fatal(err, string(sealText))
 	}
 	seal["bytes"], seal["sha256"] = again.Len(), fmt.Sprintf("%x", sha256.Sum256(again.Bytes()))

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -117,8 +118,13 @@ func (s *sample) running(t *testing.T) objects {
 	if all[name] == nil {
 		t.Fatal("the writer has not recorded its progress")
 	}
-	all[name] = regexp.MustCompile(`"time": \d+`).ReplaceAll(all[name], fmt.Appendf(nil, `"time": %d`, time.Now().UnixMilli()))
+	all[name] = regexp.MustCompile(`"time": \d+`).ReplaceAll(withoutChecksum(all[name]), fmt.Appendf(nil, `"time": %d`, time.Now().UnixMilli()))
 	return all
+}
+
+// withoutChecksum lets a test edit a document. Its fields keep their spelling, and a reader skips an unknown one.
+func withoutChecksum(document []byte) []byte {
+	return bytes.Replace(document, []byte(`"checksum"`), []byte(`"edited"`), 1)
 }
 
 // harmed is a backup that the test is damaging.

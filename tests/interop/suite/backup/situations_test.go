@@ -312,7 +312,7 @@ func TestQuota(t *testing.T) {
 	seal := glob(t, target, "*", "full-*.json")[0]
 	text, err := os.ReadFile(seal)
 	if err == nil {
-		err = os.WriteFile(seal, []byte(strings.Replace(string(text), "8388608", "8192", 1)), 0o600)
+		err = os.WriteFile(seal, []byte(strings.Replace(string(withoutChecksum(text)), "8388608", "8192", 1)), 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -117,7 +117,7 @@ func TestLostDisk(t *testing.T) {
 
 	must(t, os.Rename(mount, mount+".away"))
 	must(t, os.WriteFile(mount, nil, 0o600))
-	empty, err := harness.Spawn(harness.MustTarget(t), harness.Options{WorkDir: t.TempDir(), Args: []string{"--backup-to", target}})
+	empty, err := harness.Spawn(harness.MustTarget(t), harness.Options{WorkDir: t.TempDir(), DataDir: t.TempDir(), Args: []string{"--backup-to", target}})
 	must(t, err)
 	defer empty.Kill()
 	_, err = empty.AwaitLog(t.Context(), time.Minute, "(will not create a cluster.*Not a directory)")

@@ -50,21 +50,20 @@ pub(super) async fn is_held(client: &Client, target: &Target) -> Result<bool> {
 pub(super) async fn acquire(settings: &Settings, session: &Session, report: &Report) -> Result<Mutex> {
     let (client, target) = (session.client(), &settings.target);
     let member = settings.peer_urls.as_deref();
-    let (keys, _) = queue(client, target, false).await?;
+    let (keys, header) = queue(client, target, false).await?;
     if keys.first().zip(member).is_some_and(|(holder, member)| holder.value == member) {
         revoke(client, &keys).await;
     }
     tokio::select! {
         lock = Mutex::lock_as(session, name(target), member.unwrap_or_default()) => Ok(lock?),
-        never = displace(session, target, report) => match never {},
+        never = displace(session, target, header.raft_term, report) => match never {},
     }
 }
 
-/// Moves the session to the front of the queue if nothing is stored. After its start and after an election it is less
-/// patient, because the holder may then be dead although its lease is new.
-async fn displace(session: &Session, target: &Target, report: &Report) -> Infallible {
-    let begun = crate::clock();
-    let (mut term, mut looked) = (0, Instant::now());
+/// Moves the session to the front of the queue if nothing is stored. After an election it is less patient, because the
+/// holder may then be dead although its lease is new.
+async fn displace(session: &Session, target: &Target, mut term: u64, report: &Report) -> Infallible {
+    let (begun, mut looked) = (crate::clock(), Instant::now());
     loop {
         sleep(QUEUE_EVERY).await;
         let Ok((keys, header)) = queue(session.client(), target, true).await else { continue };

@@ -90,7 +90,9 @@ pub(crate) async fn start(
         archive = read(target).await?;
         at = source.ask().await?;
     }
-    check_form(&archive)?;
+    // What a copy stores later must not stop the original's backup.
+    let own = archive.viewed(View::Only(at.cluster));
+    check_form(if own.catalogue.restorable().is_some() { &own } else { &archive })?;
     let memory = memory::recall(source, at.cluster, target).await?.memory;
     let claim = Claim::new(source, &archive, &at, memory.owner).await?;
     archive.target = claim.mask(archive.target);
