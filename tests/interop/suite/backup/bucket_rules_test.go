@@ -179,11 +179,17 @@ func (b *ruled) archived(t *testing.T) {
 	mainstay(t, "backup", "verify", "--from", target)
 }
 
-// credentials gives one of three members a wrong key. It joins the cluster that the others create.
+// credentials gives one of two members a wrong key. With that, it would create no cluster.
 func (b *ruled) credentials(t *testing.T) {
 	ours, target := harness.MustTarget(t), b.set("credentials", noRule)
-	placements := []harness.Placement{{}, {}, {Command: []string{"env", "AWS_SECRET_ACCESS_KEY=wrong"}}}
-	member := harness.StartPlacedCluster(t, []string{"--backup-to", target, "--ui"}, placements, ours, ours, ours).Members[0]
+	placements := []harness.Placement{{}, {Command: []string{"env", "AWS_SECRET_ACCESS_KEY=wrong"}}}
+	cluster := harness.StartPlacedCluster(t, []string{"--ui"}, placements, ours, ours)
+	for _, member := range cluster.Members {
+		member.Kill()
+	}
+	keeper := withFlags(ours, "--backup-to", target)
+	cluster.ReviveAll(keeper, keeper)
+	member := cluster.Members[0]
 	becomes(t, member, "unconfirmed")
 	hindered(t, member, "credentials-refused")
 	for _, command := range []string{"status", "doctor"} {

@@ -139,3 +139,30 @@ func TestLostDisk(t *testing.T) {
 	must(t, member.Stop())
 	sameKeys(t, restoredKeys(t, nil, "--from", target), "on purpose")
 }
+
+// TestLateFounder starts the third member of a new cluster when the others already back up. Then two lose their disks.
+func TestLateFounder(t *testing.T) {
+	t.Parallel()
+	bin, target := harness.MustTarget(t), t.TempDir()
+	// Under the name etcd, a majority creates the cluster.
+	once := func(file string) harness.Placement {
+		return harness.Placement{Command: []string{"bash", "-c", `until [ -e "$0" ]; do sleep 0.1; done; exec -a etcd "$1" "${@:3}"`, file}}
+	}
+	placements := []harness.Placement{once(target), once(target), once(filepath.Join(target, "owner", "cluster.json"))}
+	cluster := harness.StartPlacedCluster(t, []string{"--backup-to", target}, placements, bin, bin, bin)
+	putAndWait(t, cluster.Members[2].Client(t), target, "by the third")
+
+	for _, member := range cluster.Members {
+		member.Kill()
+	}
+	for at, member := range cluster.Members[:2] {
+		must(t, os.RemoveAll(member.DataDir))
+		cluster.Respawn(at)
+	}
+	for _, member := range cluster.Members[:2] {
+		eventually(t, "the refusal", func() bool { return !member.Running() })
+		if !strings.Contains(member.Log(), "belongs to a cluster") {
+			t.Error(member.Log())
+		}
+	}
+}

@@ -199,6 +199,7 @@ func (c *cluster) restore(m *machine, flags ...string) result {
 
 // checkBackup requires that the newest state of the backup is that of the cluster.
 func (c *cluster) checkBackup() {
+	c.takeOver()
 	c.awaitBackup()
 	c.restore(c.scratch)
 	defer c.scratch.kill()
