@@ -3,6 +3,7 @@
 pub(crate) mod cure;
 pub(crate) mod founding;
 pub(crate) mod life;
+pub(crate) mod lost_disks;
 pub(crate) mod running;
 pub(crate) mod start_wait;
 pub(crate) mod starting;

@@ -25,7 +25,7 @@ pub use self::{
 };
 use self::{build::Built, fit::OldRevisions, plan::Chosen};
 use crate::{
-    Coverage, HashRecord, Lineage, Plan, Replaced, Time,
+    Coverage, HashRecord, Lineage, Plan, Time,
     archive::Archive,
     decide::{catalogue::Choice, names::Name},
     error::{Error, Result, file},
@@ -97,8 +97,6 @@ pub struct Restored {
     pub leased: u64,
     /// How the keys differ from those of the moment; `None` if the later changes were not looked at.
     pub amendment: Option<Amendment>,
-    /// The cluster from which that of the restored state has taken the location, if it may still exist.
-    pub replaced: Option<Replaced>,
     /// The revision of the new cluster when it starts.
     pub begins: i64,
     /// The last time at which the restored revision was the newest, up to the requested time; `None` if no time was
@@ -128,10 +126,9 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let staging = stage(&restore.member)?;
     let database = restore.member.file(staging.path().join(DATABASE));
     let warn = |text: &str| report(&format!("Warning: {text}"));
-    let (mut chosen, (built, replaced)) = gather(restore, &warn, |archive, chosen| {
+    let (mut chosen, built) = gather(restore, &warn, |archive, chosen| {
         crate::plaintext::check_restore(restore, archive, chosen.choice.full.name.lineage)?;
-        let replaced = archive.catalogue.replaced_by(chosen.choice.full.name.lineage);
-        Ok((build(restore, archive, chosen, &database, report)?, replaced))
+        build(restore, archive, chosen, &database, report)
     })?;
     let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };
     let fitted = fit::fit(built.staged, built.settled, old, built.quota, report)?;
@@ -145,7 +142,6 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
         contents: built.contents,
         leased: built.leased,
         amendment: built.amendment,
-        replaced,
         time: chosen.time,
         until: chosen.time.or(built.time),
         compared: built.compared,
@@ -223,7 +219,8 @@ fn gather<T>(
     let mut last_damage = None::<String>;
     loop {
         let attempt = Archive::read(&restore.target).and_then(|archive| {
-            let archive = archive.without(damaged.clone()).on_chosen_side()?;
+            let lineage = plan::lineage(restore, &archive);
+            let archive = archive.around(lineage.as_deref()).without(damaged.clone()).on_chosen_side()?;
             let chosen = plan::choose(restore, &archive);
             let state =
                 chosen.as_ref().ok().map(|chosen| (chosen.choice.full.name.lineage, chosen.choice.revision));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Client, Error, Settings, get_page};
+use client::{Error, Settings, get_page};
 use doctor::{Cause, Depth, ETCD, Finding, Id, Metrics, Report, Seen, Vitals};
 use routes::Route;
 use tokio::task::JoinSet;
@@ -157,7 +157,6 @@ pub(crate) async fn complete_all(
     for (index, findings, one) in asked.join_all().await {
         (seen[index], found[index]) = (one, findings);
     }
-    add_published_backups(seen, settings).await;
     found.concat()
 }
 
@@ -182,22 +181,5 @@ async fn complete_one(one: &mut Seen, source: Source) -> Vec<Finding> {
             reasons.into_iter().map(|reason| reason.located(one.label())).collect()
         }
         Some(_) => Vec::new(),
-    }
-}
-
-/// Members of release 1.0 with a second port keep their answers about the backup in the cluster.
-async fn add_published_backups(seen: &mut [Seen], settings: &Settings) {
-    let lacks_pages = |report: &Report| report.depth == Depth::Status && report.has_leader();
-    if !seen.iter().filter_map(Seen::report).any(lacks_pages) {
-        return;
-    }
-    let Ok(client) = Client::open(settings).await else { return };
-    for answer in backup::published(&client).await.unwrap_or_default() {
-        let member = seen.iter_mut().find(|one| one.name == answer.member);
-        if let Some(report) =
-            member.and_then(|one| one.status.as_mut().ok()).filter(|report| lacks_pages(report))
-        {
-            report.backup = Some(answer);
-        }
     }
 }

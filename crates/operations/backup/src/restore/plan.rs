@@ -54,7 +54,7 @@ impl Archive {
         let end = |history: &crate::History| {
             Some((history.newest()?, history.last_time().max(history.fulls.last().map(crate::Full::time))))
         };
-        self.catalogue.lineages.iter().filter_map(end).max()
+        self.catalogue.all().filter_map(end).max()
     }
 }
 
@@ -88,6 +88,14 @@ pub(super) fn choose(restore: &Restore, archive: &Archive) -> Result<Chosen> {
     let users =
         plan.users_time.map_or(Wanted::OfMoment(None), |time| Wanted::OfPlan(InPlan { time, lineage }));
     Ok(Chosen { choice, plan, id: Some(id.to_owned()), time: None, users, horizon })
+}
+
+/// The lineage that the plan or the operator names.
+pub(super) fn lineage(restore: &Restore, archive: &Archive) -> Option<String> {
+    let word = restore.plan.as_deref().and_then(|id| Word::read(id, &restore.member.initial_cluster));
+    let mut fulls = archive.catalogue.all().flat_map(|history| &history.fulls);
+    let full = word.and_then(|word| fulls.find(|full| full.time() == word.full_time));
+    full.map(|full| full.lineage().to_string()).or_else(|| restore.lineage.clone())
 }
 
 fn gone(url: &str, time: Time) -> Error {
@@ -204,14 +212,12 @@ impl Chosen {
 /// Gives a new plan its cluster token, a random one if `is_separate`. Returns the encoded plan if the cluster has other members.
 pub(super) fn seal(plan: &mut Plan, users_lineage: Option<u32>, is_separate: bool) -> Option<String> {
     let is_alone = !plan.initial_cluster.contains(',');
-    if is_alone && !plan.token.is_empty() {
-        return None;
-    }
     let mut word = Word::of(plan, users_lineage);
     word.token = if plan.token.is_empty() || is_separate {
         RandomState::new().hash_one(plan.time.0)
     } else {
-        // Members that were restored to different states must not form a cluster, whatever their token.
+        // Members that were restored to different states must not form a cluster, whatever their token. Nor may a
+        // copy get the id of the original, whose backup it would continue.
         let sum = digest(&SHA256, format!("{} {}", word.write(&plan.initial_cluster), plan.token).as_bytes());
         sum.as_ref().iter().take(8).fold(0, |token, byte| token << 8 | u64::from(*byte))
     };

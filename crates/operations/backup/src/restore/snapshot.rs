@@ -87,7 +87,6 @@ pub fn restore_snapshot(restore: &SnapshotRestore, report: &dyn Fn(&str)) -> Res
         contents,
         leased,
         amendment: (!is_exact).then_some(changes),
-        replaced: None,
         time: None,
         until: None,
         compared: None,

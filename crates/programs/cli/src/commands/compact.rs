@@ -207,7 +207,7 @@ async fn separate_behind(context: &Context, client: &Client, revision: i64) -> O
 async fn stored_in(context: &Context, client: &Client, url: &str, revision: i64) -> Done<Option<i64>> {
     let cluster = client.status(pb::StatusRequest {}).await?.header.unwrap_or_default().cluster_id;
     let look = move |archive: &Archive| {
-        let own = archive.catalogue.lineages.iter().rfind(|history| history.lineage.cluster.0 == cluster)?;
+        let own = archive.catalogue.all().rfind(|history| history.lineage.cluster.0 == cluster)?;
         Some((own.newest()?, own.state))
     };
     let deadline = Instant::now() + WRITER_RETURNS;

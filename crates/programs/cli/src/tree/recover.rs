@@ -52,6 +52,7 @@ static APPLY: Command<Run> = Command {
         encryption::KMS_SOCKET,
         encryption::KEY_TIMEOUT,
         flag::ACCEPT_LOSS.help("go on although the backup is newer than the survivor, or entries of its log are lost"),
+        flag::TAKE_OVER.help("confirm the new cluster as the successor, whose state later restores from the old cluster's backup give"),
         flag::KEEP_REVISIONS.help("continue at the survivor's revision; watchers and caches that have seen later revisions will not notice the recovery"),
     ],
     positional: Positional::Exactly(1),

@@ -4,9 +4,9 @@ mod amended;
 
 use std::path::{Path, PathBuf};
 
-use advice::{Advice, Cluster, local, mainstay};
+use advice::{Cluster, local, mainstay};
 use backup::{
-    Access, Amendment, Error, Replaced, Restore, RestoreDoubt, Restored, SnapshotRestore, Until, UsersChoice,
+    Access, Amendment, Error, Restore, RestoreDoubt, Restored, SnapshotRestore, Until, UsersChoice,
 };
 use cmdline::{typed, words};
 use serde_json::json;
@@ -15,7 +15,7 @@ use snapshots::{NewMember, Uses};
 use super::{
     access, bytes, certified,
     doubts::{Doubts, RESTART_KUBERNETES},
-    past, side, span, target, until,
+    past, side, span, successor, target, until,
 };
 use crate::{
     change::Goal,
@@ -67,13 +67,17 @@ pub(crate) async fn run(context: Context) -> Done {
     let begun = std::time::Instant::now();
     let from = PathBuf::from(words::to_os(&text(flag::FROM)));
     let is_snapshot = from.exists() && !from.is_dir();
-    let (restored, backup_dir) = if is_snapshot {
+    let (restored, restore) = if is_snapshot {
         (from_snapshot(&context, from, &member)?, None)
     } else {
         from_backup(&context, side, &member)?
     };
     let uses = past::with_progress("checking the directory", |_| check(&restored, &member))?;
-    if let Some(doubt) = odd_place(&member.data_dir, backup_dir.as_deref()) {
+    if let Some(restore) = &restore {
+        successor::after_restore(&context, restore, &restored)?;
+    }
+    let backup_dir = restore.as_ref().and_then(|restore| restore.target.directory());
+    if let Some(doubt) = odd_place(&member.data_dir, backup_dir) {
         output::eprint_text(&format!("Warning: {doubt}\n"));
     }
     let unchanged = Amendment::default();
@@ -84,7 +88,7 @@ pub(crate) async fn run(context: Context) -> Done {
     let may_lack_all = cluster.contains("https://") && later.map_or(is_earlier, |later| later.is_partial);
     let end = if is_snapshot { "the snapshot" } else { amended::end_of_revocations(later) };
     Doubts {
-        newer: Vec::from_iter(restored.replaced.filter(|_| text(flag::LINEAGE).is_empty()).map(of_successor)),
+        newer: Vec::new(),
         leased: Some((restored.leased, amended::known_of_leases(restored.plan.revision, later))),
         revoked_after: (uses.revocations || may_lack_all).then(|| end.to_owned()),
     }
@@ -139,12 +143,12 @@ pub(crate) async fn run(context: Context) -> Done {
     output::one(context.format, row, plain)
 }
 
-/// Also returns the directory of the backup, unless that is in a bucket.
+/// Also returns the settings with which it has restored.
 fn from_backup(
     context: &Context,
     side: Option<usize>,
     member: &NewMember,
-) -> Done<(Restored, Option<PathBuf>)> {
+) -> Done<(Restored, Option<Restore>)> {
     let text = |name: typed::Text| context.flags.get(name).to_owned();
     let restore = Restore {
         target: target(context)?.on_side(side),
@@ -163,14 +167,16 @@ fn from_backup(
         plaintext: context.flags.get(flag::PLAINTEXT),
         member: member.clone(),
     };
+    let restore = successor::choose(context, restore)?;
     let restored = past::with_progress("restoring", |print| backup::restore(&restore, print));
     let restored = restored.map_err(|error| with_choices(context, restore.until, error))?;
-    Ok((restored, restore.target.directory().map(Path::to_owned)))
+    Ok((restored, Some(restore)))
 }
 
 fn from_snapshot(context: &Context, file: PathBuf, member: &NewMember) -> Done<Restored> {
     let flags = &context.flags;
-    let for_backups = [flag::AT.0, flag::REVISION.0, flag::LINEAGE.0, flag::SIDE.0, flag::USERS.0];
+    let for_backups =
+        [flag::AT.0, flag::REVISION.0, flag::LINEAGE.0, flag::SIDE.0, flag::USERS.0, flag::TAKE_OVER.0];
     if let Some(name) = for_backups.into_iter().find(|name| flags.changed(*name)) {
         return Err(Failed::misused(format!(
             "--{name} is for backups: a snapshot file is restored as it is"
@@ -188,15 +194,18 @@ fn from_snapshot(context: &Context, file: PathBuf, member: &NewMember) -> Done<R
         .map_err(|error| with_choices(context, Until::Newest, error))
 }
 
+/// The restore as it was typed, with one more flag.
+pub(super) fn retyped(context: &Context, until: Until, name: &str, value: &str) -> String {
+    // "10m ago" is another time when the command is repeated.
+    let at = if let Until::Time(time) = until { Some(crate::time::exact(time)) } else { None };
+    let changes = Vec::from_iter(at.iter().map(|at| (flag::AT.0, at.as_str())).chain([(name, value)]));
+    context.retyped("restore", &changes)
+}
+
 /// Gives a doubt the command for each choice.
 fn with_choices(context: &Context, until: Until, error: Error) -> Failed {
     let Error::Doubt(doubt) = error else { return error.into() };
-    // "10m ago" is another time when the command is repeated.
-    let at = if let Until::Time(time) = until { Some(crate::time::exact(time)) } else { None };
-    let with = |name, value| {
-        let changes = Vec::from_iter(at.iter().map(|at| (flag::AT.0, at.as_str())).chain([(name, value)]));
-        context.retyped("restore", &changes)
-    };
+    let with = |name, value| retyped(context, until, name, value);
     let accept = with(flag::ACCEPT_LOSS.0, "true");
     let choices = match &doubt {
         RestoreDoubt::LostChanges(_) => {
@@ -225,16 +234,6 @@ fn odd_place(data_dir: &str, backup: Option<&Path>) -> Option<String> {
     made.starts_with(backup?.canonicalize().ok()?).then(|| {
         format!("{shown} is inside the backup, and would be lost or copied with it: move it before you start the member")
     })
-}
-
-/// The warning for a state that a practice copy may have written.
-fn of_successor(Replaced { lineage, until, has_returned }: Replaced) -> Advice {
-    let returned = if has_returned { ", although that one has run again since" } else { "" };
-    Advice::from(format!(
-        "this state is of a restored cluster, which took the location from cluster {:x} after {until}{returned}. If it was only \
-         a practice copy, restore again with --lineage {lineage}",
-        lineage.cluster.0
-    ))
 }
 
 /// Fails unless a member can start from the directory, with the state of the plan.
