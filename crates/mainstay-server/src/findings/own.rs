@@ -19,7 +19,7 @@ use super::{
     restart::{NextStart, of_missing},
     usage::PeerUsages,
 };
-use crate::{backups::Known, membership::peer_port::Exposure, setup::Setup};
+use crate::{backups::Known, membership::peer_port::Exposure};
 
 /// Room for the next two segments of the log.
 const LOG_BYTES: u64 = 128 << 20;
@@ -49,15 +49,16 @@ impl Own {
         usages: PeerUsages,
         next_start: NextStart,
         config: &node::Config,
-        setup: &Setup,
+        ignored: &[config::Ignored],
+        backup: Option<Arc<Known>>,
     ) -> Own {
         Own {
             exposure,
             advertised_peer_urls: config.advertise_peer_urls.clone(),
             snap_dir: config.snap_dir(),
             wal_dir: config.wal_dir(),
-            ignored: setup.ignored.clone(),
-            backup: setup.backup.clone(),
+            ignored: ignored.to_vec(),
+            backup,
             usages,
             next_start,
             sending_log_bytes: config.memory.sending_log,

@@ -5,7 +5,7 @@ use keysource::Report;
 use tokio::task::JoinSet;
 
 use crate::{
-    Lineage, Restore,
+    Lineage,
     archive::Archive,
     error::{Error, Result},
 };
@@ -50,13 +50,11 @@ pub(crate) async fn check_backup(settings: &Settings, archive: &Archive) -> Resu
     })
 }
 
-/// Refuses to restore the backup of an encrypted store without a key. The newest full backup counts, also for an earlier state.
-pub(crate) fn check_restore(restore: &Restore, archive: &Archive, lineage: Lineage) -> Result<()> {
+/// Refuses to restore the backup of an encrypted store, unless a key or the operator allows it. The newest full backup
+/// counts, also for an earlier state.
+pub(crate) fn check_restore(archive: &Archive, lineage: Lineage, is_allowed: bool) -> Result<()> {
     let newest = archive.catalogue.history(lineage).and_then(|history| history.fulls.last());
-    if restore.plaintext
-        || restore.member.keys.is_some()
-        || !newest.is_some_and(|full| full.seal.store_encrypted)
-    {
+    if is_allowed || !newest.is_some_and(|full| full.seal.store_encrypted) {
         return Ok(());
     }
     Err(Error::Misused(

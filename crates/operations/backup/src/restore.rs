@@ -118,7 +118,8 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let database = restore.member.file(staging.0.join(DATABASE));
     let warn = |text: &str| report(&format!("Warning: {text}"));
     let (mut chosen, (built, replaced)) = gather(restore, &warn, |archive, chosen| {
-        crate::plaintext::check_restore(restore, archive, chosen.choice.full.name.lineage)?;
+        let is_allowed = restore.plaintext || restore.member.keys.is_some();
+        crate::plaintext::check_restore(archive, chosen.choice.full.name.lineage, is_allowed)?;
         let replaced = archive.catalogue.replaced_by(chosen.choice.full.name.lineage);
         Ok((build(archive, chosen, &database, report)?, replaced))
     })?;

@@ -131,7 +131,7 @@ pub(crate) async fn run(context: Context) -> Done {
             "restore the other members with exactly this --plan: without it they form separate clusters\n",
         );
         let side = side.map(|side| format!(" --side {side}")).unwrap_or_default();
-        let plaintext = if restore.plaintext { " --plaintext" } else { "" };
+        let plaintext = if context.flags.get(flag::PLAINTEXT) { " --plaintext" } else { "" };
         plain.push_str(&format!(
             "the others: {command}{side}{plaintext}{certs_flag}{}\n",
             encryption::key_flags(&context)
