@@ -127,7 +127,8 @@ pub fn restore(restore: &Restore, report: &dyn Fn(&str)) -> Result<Restored> {
     let database = restore.member.file(staging.path().join(DATABASE));
     let warn = |text: &str| report(&format!("Warning: {text}"));
     let (mut chosen, built) = gather(restore, &warn, |archive, chosen| {
-        crate::plaintext::check_restore(restore, archive, chosen.choice.full.name.lineage)?;
+        let is_allowed = restore.plaintext || restore.member.keys.is_some();
+        crate::plaintext::check_restore(archive, chosen.choice.full.name.lineage, is_allowed)?;
         build(restore, archive, chosen, &database, report)
     })?;
     let old = if chosen.plan.raised_to.is_some() { OldRevisions::Dropped } else { OldRevisions::Kept };

@@ -76,8 +76,14 @@ impl Running {
         let certificate = peers.as_ref().and_then(|plan| plan.certificate.clone());
         let exposure = Exposure::new(&network.listen, certificate.clone());
         let usages = findings::PeerUsages::new(&network.listen, certificate);
-        let examination =
-            findings::Own::new(Arc::clone(&exposure), usages, setup.next_start.clone(), &config, setup);
+        let examination = findings::Own::new(
+            Arc::clone(&exposure),
+            usages,
+            setup.next_start.clone(),
+            &config,
+            &setup.ignored,
+            setup.backup.clone(),
+        );
 
         let data_dir = config.data_dir.clone();
         let written_ms = record::last_write(&config.snap_dir().join("db"));
