@@ -127,7 +127,7 @@ try {
   });
   await take('space', at('space'));
   await take('leases', at('leases'));
-  if (isWanted('backups')) await promisify(execFile)(program, ['backup', 'drill', '--to', backups]);
+  if (isWanted('backups')) await promisify(execFile)(program, ['backup', 'drill', '--to', backups, '--endpoints', cluster.members[0].url]);
   await take('backups', at('backups'), async (page) => { await page.getByText('was served after').waitFor(); }, { height: 960 });
 
   // Kills a member.
@@ -156,7 +156,7 @@ try {
   await writeFile(join(scratch, 'clusters.yaml'), JSON.stringify({ clusters }));
   const fleet = execFile(program, ['fleet', 'clusters.yaml', '--listen', '127.0.0.1:0'], { cwd: scratch });
   const [said] = await once(fleet.stdout, 'data');
-  await take('fleet', String(said).match(/http:\S+/)[0], async () => {}, { height: 560 });
+  await take('fleet', String(said).match(/http:\S+/)[0], async () => {}, { height: 860 });
   fleet.kill();
 
   // This comes last, because all later requests need a login.
