@@ -260,7 +260,7 @@ func (c *cluster) httpFlag() string {
 }
 
 func (c *cluster) fleetFile() []byte {
-	entry := map[string]string{"name": c.name, "endpoints": c.scheme + c.members[0].client}
+	entry := map[string]string{"name": cmp.Or(c.name, "cluster"), "endpoints": c.scheme + c.members[0].client}
 	if c.hidesMembers() {
 		entry["endpoints"] = c.join(func(m *member) string { return c.scheme + m.client })
 	}
