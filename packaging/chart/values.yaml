@@ -77,7 +77,6 @@ restore:
   keySecret: ""      # a Secret whose entry `key` is the private key of an encrypted backup
   at: ""             # a time; the newest state when empty
   users: ""          # newest or old, if users were changed after that time; newest when empty, and old with `exact`
-  acceptLoss: false  # go on although the backup is known to lack changes
   exact: false       # also restore locks that have ended since, and no later limits or removals of members
   flags: []          # more flags of `mainstay restore`, such as --take-over, or the choice that a refused restore asks for
 

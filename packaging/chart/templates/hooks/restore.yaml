@@ -48,9 +48,6 @@ spec:
             {{- if $restore.exact }}
             - --exact
             {{- end }}
-            {{- if $restore.acceptLoss }}
-            - --accept-loss
-            {{- end }}
             {{- if or (.Values.backup).instanceCredentials (eq (toString (get (.Values.env | default dict) "ETCD_BACKUP_INSTANCE_CREDENTIALS")) "true") }}
             - --instance-credentials
             {{- end }}
