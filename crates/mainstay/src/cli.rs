@@ -174,14 +174,10 @@ fn etcd(args: &[String], run_server: RunServer) -> ExitCode {
     as_text(args, |args| etcd_of_text(args, run_server))
 }
 
-fn is_called_etcd(args: &[String]) -> bool {
-    args.first().is_none_or(|path| Path::new(path).file_name().is_some_and(|name| name == "etcd"))
-}
-
 /// The server's usage text, with the name by which the program was called.
 fn usage(args: &[String]) -> String {
     let mut text = config::usage().replace("are\n    then", "are then");
-    if !is_called_etcd(args) {
+    if !config::is_called_etcd(args) {
         text = text.replace("  etcd g", "  mainstay g").replace("  etcd ", "  mainstay server ");
         text.push_str(check::USAGE);
     }
@@ -212,7 +208,7 @@ fn etcd_of_text(args: &[String], run_server: RunServer) -> ExitCode {
     };
     match config::load(&sources) {
         Ok(Command::Start(mut settings)) => {
-            settings.cluster.majority_founds = is_called_etcd(args);
+            settings.cluster.majority_founds = config::is_called_etcd(args);
             start(*settings, run_server)
         }
         Ok(Command::Help) => {

@@ -1,7 +1,7 @@
 //! A suggested command, and the cluster that it is about.
 
 use cmdline::words;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use usertext::escape::shell_word;
 
 /// The commands that never connect to the user's cluster. All others get its flags.
@@ -30,8 +30,16 @@ const LOCAL: [&str; 18] = [
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Command {
-    #[serde(deserialize_with = "crate::text::printable")]
+    #[serde(deserialize_with = "printable")]
     line: String,
+}
+
+/// Reads a text that comes from a server, and may contain control characters.
+///
+/// # Errors
+/// If the value is no string.
+pub fn printable<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    Ok(usertext::escape::controls(String::deserialize(from)?.replace('\n', " ")))
 }
 
 impl Command {

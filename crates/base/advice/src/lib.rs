@@ -13,8 +13,8 @@
 mod command;
 mod text;
 
-pub use command::{Cluster, Command};
-pub use text::{Advice, Builder, printable};
+pub use command::{Cluster, Command, printable};
+pub use text::{Advice, Builder};
 
 /// A [`Command`], from what follows `mainstay` on its command line. It takes the arguments of `format!`; the caller quotes
 /// them for a shell.

@@ -2,9 +2,9 @@
 
 use std::{borrow::Cow, cell::RefCell, fmt};
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
-use crate::command::{Cluster, Command, PROGRAM};
+use crate::command::{Cluster, Command, PROGRAM, printable};
 
 /// A remedy. [`advice!`](crate::advice) makes one; a string or a [`Command`] converts to one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,14 +19,6 @@ pub struct Advice {
 enum Part {
     Text(#[serde(deserialize_with = "printable")] String),
     Command(Command),
-}
-
-/// Reads a text that comes from a server, and may contain control characters.
-///
-/// # Errors
-/// If the value is no string.
-pub fn printable<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    Ok(usertext::escape::controls(String::deserialize(from)?.replace('\n', " ")))
 }
 
 impl Advice {

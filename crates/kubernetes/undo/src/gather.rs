@@ -19,7 +19,7 @@ use types::KeyRange;
 use crate::{
     error::Error,
     objects::{ADDRESSES, CLAIMS, DEFINITIONS, Object, SERVICES, kind_of, split},
-    plan::{Obstacle, Outcome},
+    outcome::{Obstacle, Outcome},
     selection::{HELM, Selection},
     server::ApiServer,
 };

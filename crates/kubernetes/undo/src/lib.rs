@@ -9,6 +9,7 @@ mod difference;
 mod error;
 mod gather;
 mod objects;
+mod outcome;
 mod plan;
 mod readable;
 mod selection;
@@ -21,7 +22,8 @@ pub use self::{
     error::Error,
     gather::{Reader, States, Wanted},
     objects::{Object, encode},
-    plan::{Obstacle, Outcome, Plan, Request, Step},
+    outcome::{Obstacle, Outcome},
+    plan::{Plan, Request, Step},
     readable::{Findings, Needs, Store},
     selection::Selection,
     server::ApiServer,

@@ -1,5 +1,7 @@
 //! Stored objects of Kubernetes, and the layout of their keys: `ROOT/PATH/NAME` or `ROOT/PATH/NAMESPACE/NAME`.
 
+pub(crate) mod reversible;
+
 use std::collections::BTreeSet;
 
 use backup::{Time, undo::deletions::Links};
@@ -13,8 +15,6 @@ use kube_model::{
     object::{self, DEPTH_MAX, list, number, text, texts},
 };
 use proto::mvccpb::KeyValue;
-
-use crate::plan::reversible;
 
 /// The path of the CRDs.
 pub(crate) const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";

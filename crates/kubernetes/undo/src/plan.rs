@@ -5,8 +5,6 @@
 
 mod final_state;
 mod order;
-mod outcome;
-pub(crate) mod reversible;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -19,12 +17,12 @@ use bytes::Bytes;
 use kube_encryption::Key;
 use kube_model::{catalog::Catalog, clock::Moment, object::texts};
 
-pub use self::outcome::{Obstacle, Outcome};
 use self::{final_state::FinalState, rules::Verdict};
 use crate::{
     difference::Field,
     gather::{States, Wanted},
     objects::{ADDRESSES, NAMESPACES, Object, SERVICES},
+    outcome::{Obstacle, Outcome},
 };
 
 /// Like [`Key::seal`].

@@ -36,6 +36,7 @@ mod archive;
 mod belonging;
 mod database;
 mod decide;
+mod doubt;
 mod error;
 mod full;
 #[doc(hidden)]
@@ -76,12 +77,12 @@ pub use decide::{
     schedule::Schedule,
     time::Time,
 };
+pub use doubt::RestoreDoubt;
 pub use error::{Error, Result};
 pub use inspect::{Depth, Inspection, Inspector};
 pub use location::{Access, Doubt, Packing, Target};
 pub use restore::{
-    Amendment, Restore, RestoreDoubt, Restored, SnapshotRestore, Until, UsersChoice, restore,
-    restore_snapshot,
+    Amendment, Restore, Restored, SnapshotRestore, Until, UsersChoice, restore, restore_snapshot,
 };
 pub use run::{Event, MemberDatabase, Report, Settings, locations, now, run};
 pub use source::now as clock;

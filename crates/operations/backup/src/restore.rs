@@ -3,7 +3,6 @@
 mod amend;
 mod build;
 mod check;
-mod doubt;
 pub(crate) mod fit;
 mod later;
 mod plan;
@@ -20,12 +19,11 @@ use snapshots::{LocalFile, NewMember, StagingDir, ledger::Contents};
 
 pub use self::{
     amend::Amendment,
-    doubt::RestoreDoubt,
     snapshot::{SnapshotRestore, restore_snapshot},
 };
 use self::{build::Built, fit::OldRevisions, plan::Chosen};
 use crate::{
-    Coverage, HashRecord, Lineage, Plan, Time,
+    Coverage, HashRecord, Lineage, Plan, RestoreDoubt, Time,
     archive::Archive,
     decide::{catalogue::Choice, names::Name},
     error::{Error, Result, file},

@@ -1,7 +1,7 @@
 //! Parses the command line like Go's flag package: `-name v`, `--name v`, `-name=v`, `--name=v`, `--on`,
 //! `--on=false`. The flags end at `--`, or at the first argument that is not a flag.
 
-use std::{collections::BTreeSet, iter::once};
+use std::{collections::BTreeSet, iter::once, path::Path};
 
 use golang::quote;
 
@@ -106,6 +106,11 @@ fn check_next_word(named: Named, word: &str) -> Result<(), Stop> {
 pub fn command_line() -> Vec<String> {
     let args: Vec<String> = std::env::args_os().map(|text| text.to_string_lossy().into_owned()).collect();
     without_passwords(&args)
+}
+
+/// Whether the program was started under etcd's name, or without any.
+pub fn is_called_etcd(args: &[String]) -> bool {
+    args.first().is_none_or(|path| Path::new(path).file_name().is_some_and(|name| name == "etcd"))
 }
 
 /// The arguments as the log shows them.

@@ -8,7 +8,6 @@ use crate::{
     document,
     flag::{Flag, JsonError, Kind, Value},
     notice::Notice,
-    protection,
     table::{self, GONE, RENAMED},
     values::Given,
 };
@@ -105,7 +104,7 @@ fn check_own_key(
     match value {
         Json::String(text) => flag.check_value(text),
         // A template with an unset variable leaves this, and the member would write plaintext.
-        Json::Null if protection::protects(flag) => flag.check_value(""),
+        Json::Null if flag.protects() => flag.check_value(""),
         Json::Null => {
             notices.push(
                 Notice::ignored("a key in the configuration file has no value; it is ignored")

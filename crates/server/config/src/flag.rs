@@ -9,6 +9,8 @@ use crate::{
     url::{self, Url},
 };
 
+pub(crate) const CERTS_DIR: &str = "certs-dir";
+
 /// A setting of the server.
 #[derive(Clone, Copy, Debug)]
 pub struct Flag {
@@ -107,6 +109,11 @@ impl Flag {
         help: &'static str,
     ) -> Flag {
         Flag { is_own: true, ..Flag::new(name, kind, default, help) }
+    }
+
+    /// Whether it is one of Mainstay's own settings for encryption or certificates.
+    pub(crate) fn protects(&self) -> bool {
+        self.is_own && (self.name.contains("encrypt") || self.name == CERTS_DIR)
     }
 
     /// Accepts the empty value.

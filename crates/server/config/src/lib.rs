@@ -30,7 +30,7 @@ pub mod url;
 mod values;
 
 pub use addresses::same_addresses;
-pub use argv::{command_line, without_passwords};
+pub use argv::{command_line, is_called_etcd, without_passwords};
 pub use document::{read_document, read_documents};
 pub use effect::Effect;
 pub use flag::{Flag, Kind};

@@ -121,8 +121,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
             Refusal::Problem(problem) => rejected(problem.into(), std::mem::take(&mut notices), &running),
         })?;
     let mut settings = finish(values, from_file.then_some(path), sources, notices, running.clone())?;
-    let program = sources.args.first().map_or("", String::as_str);
-    protection::check_spelling(&settings, program, sources.variables)
+    protection::check_spelling(&settings, sources.args, sources.variables)
         .map_err(|text| rejected(Problem::Flags(text).into(), Vec::new(), &running))?;
     settings.config_file = from_file.then(|| path.into());
     settings.ignored = ignored::find(&settings, from_file, &argv.names, sources.variables, &settings.notices);

@@ -1,28 +1,20 @@
 //! Refuses a start that would drop encryption or certificates which were asked for. etcd's rules ignore a variable that is
 //! empty, unknown or beside a configuration file. For Mainstay's own settings, that would mean plaintext.
 
-use std::path::Path;
-
 use usertext::spelling;
 
 use crate::{
-    flag::{Flag, variable},
+    argv::is_called_etcd,
+    flag::{CERTS_DIR, Flag, variable},
     notice::Notice,
     settings::Settings,
     table,
     values::Given,
 };
 
-const CERTS_DIR: &str = "certs-dir";
-
-/// Whether it is one of Mainstay's own settings for encryption or certificates.
-pub(crate) fn protects(flag: &Flag) -> bool {
-    flag.is_own && (flag.name.contains("encrypt") || flag.name == CERTS_DIR)
-}
-
 /// Refuses an empty variable, which a template leaves if one of its own is not set.
 pub(crate) fn check_variables(variables: &[(String, String)]) -> Result<(), String> {
-    for name in table::flags().filter(|flag| protects(flag)).map(Flag::variable) {
+    for name in table::flags().filter(|flag| flag.protects()).map(Flag::variable) {
         if variables.iter().any(|(given, value)| *given == name && value.trim().is_empty()) {
             return Err(format!(
                 "{name} is empty: give it a value, or remove the variable to run without it"
@@ -38,7 +30,7 @@ pub(crate) fn check_silenced(
     command_line: &Given,
     variables: &[(String, String)],
 ) -> Result<(), String> {
-    for flag in table::flags().filter(|flag| protects(flag)) {
+    for flag in table::flags().filter(|flag| flag.protects()) {
         let name = flag.name;
         let in_file = file.value(name);
         let of_variable = usertext::value_of(variables, &flag.variable());
@@ -58,10 +50,10 @@ pub(crate) fn check_silenced(
     Ok(())
 }
 
-/// Refuses an unknown variable or key that is nearly the name of a protection which is off. `program` is the first argument.
+/// Refuses an unknown variable or key that is nearly the name of a protection which is off.
 pub(crate) fn check_spelling(
     settings: &Settings,
-    program: &str,
+    args: &[String],
     variables: &[(String, String)],
 ) -> Result<(), String> {
     let mut missing = Vec::new();
@@ -72,8 +64,7 @@ pub(crate) fn check_spelling(
         missing.push("backup-encrypt-to");
     }
     // Start scripts for etcd have variables of their own, such as ETCD_CERT_DIR.
-    let is_etcd = Path::new(program).file_name().is_some_and(|name| name == "etcd");
-    if !is_etcd && settings.client_tls.is_empty() && settings.peer_tls.is_empty() {
+    if !is_called_etcd(args) && settings.client_tls.is_empty() && settings.peer_tls.is_empty() {
         missing.push(CERTS_DIR);
     }
     let refuse = |given: &str, meant: &str| {

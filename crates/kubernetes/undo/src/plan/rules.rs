@@ -8,7 +8,8 @@ use batch::Write;
 use kube_json::{Value, json};
 use kube_model::object::{at, copy, number, set, text};
 
-use super::{Obstacle, Outcome, Request, reversible};
+use super::{Obstacle, Outcome, Request};
+use crate::objects::reversible;
 use crate::{
     difference::{self, Field},
     gather::States,

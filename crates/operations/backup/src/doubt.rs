@@ -2,7 +2,7 @@
 
 use crate::Lineage;
 
-/// See the module.
+/// What a restore would lose or revive.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreDoubt {
     /// The backup has had changes after its newest intact state. The text describes the gap.

@@ -52,7 +52,7 @@ pub(crate) fn is_listed(path: &str) -> bool {
     FIELDS.iter().any(|(own, _)| *own == path)
 }
 
-pub(super) fn allows(earlier: &Object, live: &Object, field: &Field) -> bool {
+pub(crate) fn allows(earlier: &Object, live: &Object, field: &Field) -> bool {
     let Some((_, paths)) = FIELDS.iter().find(|(own, _)| *own == live.path()) else { return false };
     let replicas = |object: &Object| object.tree["spec"]["replicas"].as_i64();
     let is_harmless = match live.path() {
