@@ -143,7 +143,7 @@ impl Known {
         let mut summary = state.inspection.as_ref().filter(|_| !state.is_stopping)?.coverage.summary();
         summary.until = state.safe();
         summary.details.push(format!("the location was last checked at {}", summary.checked));
-        Some(MemberAnswer { writes: state.writes, member: self.member.clone(), is_witness: true, summary })
+        Some(MemberAnswer { writes: state.writes, member: self.member.clone(), summary })
     }
 
     /// The data of the page, as JSON. Times are in milliseconds since 1970.

@@ -9,11 +9,13 @@ use kube_json::{Value, json};
 use kube_model::object::{at, copy, number, set, text};
 
 use super::{Obstacle, Outcome, Request};
-use crate::objects::reversible;
 use crate::{
     difference::{self, Field},
     gather::States,
-    objects::{ADDRESSES, CLAIMS, ENDPOINTS, JOBS, Object, PODS, RECORDS, SERVICES, SLICES, VOLUMES, encode},
+    objects::{
+        ADDRESSES, CLAIMS, ENDPOINTS, JOBS, Object, PODS, RECORDS, SERVICES, SLICES, VOLUMES, encode,
+        reversible,
+    },
 };
 
 const DEVICE_CLAIMS: &str = "resourceclaims";

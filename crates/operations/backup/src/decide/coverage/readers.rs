@@ -10,12 +10,8 @@ use super::{Summary, Verdict};
 pub struct MemberAnswer {
     /// Whether it is the writer.
     pub writes: bool,
-    /// The member's name. Earlier releases send none.
-    #[serde(default)]
+    /// The member's name.
     pub member: String,
-    /// Whether `unknown` always means that the location cannot be read. Earlier releases also say it while they stop.
-    #[serde(default)]
-    pub is_witness: bool,
     /// The member's findings about the target.
     #[serde(flatten)]
     pub summary: Summary,
@@ -25,22 +21,10 @@ impl MemberAnswer {
     /// The path at which a member serves this answer as JSON, or `null` if the member keeps no backup.
     pub const PATH: &str = "/mainstay/backup";
 
-    /// The same answer, with this name if the member has sent none.
-    #[must_use]
-    pub fn or_named(self, name: &str) -> MemberAnswer {
-        if self.member.is_empty() { MemberAnswer { member: name.to_owned(), ..self } } else { self }
-    }
-
     /// The answer for a cluster: the writer's answer, as far as the other members confirm it. Without a writer, the
     /// worst answer.
     pub fn of_cluster(answers: impl IntoIterator<Item = MemberAnswer>) -> Option<Summary> {
         let mut readers: Vec<MemberAnswer> = answers.into_iter().collect();
-        let is_vague = |answer: &MemberAnswer| {
-            !answer.writes && !answer.is_witness && answer.summary.verdict == Verdict::Unknown
-        };
-        if !readers.iter().all(is_vague) {
-            readers.retain(|answer| !is_vague(answer));
-        }
         readers.sort_by(|one, other| one.member.cmp(&other.member));
         let (index, _) =
             readers.iter().enumerate().max_by_key(|(_, one)| (one.writes, one.summary.verdict))?;
@@ -141,7 +125,7 @@ mod tests {
         let until = Some(Time(if member == "w" { 9000 } else { 5000 }));
         let summary =
             Summary { lineage: Some(lineage(number)), ..Summary::brief(verdict, until, Some(7), Time(9000)) };
-        MemberAnswer { writes: member == "w", member: member.to_owned(), is_witness: true, summary }
+        MemberAnswer { writes: member == "w", member: member.to_owned(), summary }
     }
 
     fn beside_writer(readers: &[MemberAnswer]) -> Summary {
@@ -208,18 +192,5 @@ mod tests {
         let summary = beside_writer(&[serde_json::from_value(sent).unwrap()]);
         assert_eq!(summary.next, Verdict::Unconfirmed.next(None));
         assert!(summary.details[1].ends_with("; it is full"), "{summary:?}");
-    }
-
-    #[test]
-    fn an_earlier_release_confirms_and_disagrees_but_may_be_stopping() {
-        let earlier = |verdict: &str| {
-            let text = format!(
-                r#"{{"writes":false,"verdict":"{verdict}","headline":"","details":[],"next":"","from":null,"until":1,"revision":1,"checked":1}}"#
-            );
-            beside_writer(&[serde_json::from_str::<MemberAnswer>(&text).unwrap().or_named("old")])
-        };
-        assert_eq!(earlier("current").witnesses().unwrap(), "checked by w, and confirmed by old");
-        assert_eq!(earlier("empty").verdict, Verdict::Unconfirmed);
-        assert_eq!(earlier("unknown").witnesses().unwrap(), "only one member has checked it: w");
     }
 }
