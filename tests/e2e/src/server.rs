@@ -62,6 +62,13 @@ pub fn command() -> Command {
     command
 }
 
+/// Under this name, a new member creates its log and keeps its listeners without waiting for the other founders.
+fn as_etcd() -> Command {
+    let mut command = without_variables();
+    command.arg0("etcd");
+    command
+}
+
 fn without_variables() -> Command {
     let mut command = Command::new(binary::mainstay());
     for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
@@ -148,6 +155,11 @@ impl Server {
         Server::launch(TempDir::new().expect("a directory"), data.to_owned(), flags, &[])
     }
 
+    /// Like [`Server::launch_on`], for one of several founders whose peer ports the system chooses.
+    pub fn launch_founder(data: &Path, flags: &[&str]) -> Server {
+        Server::launch_with(as_etcd(), TempDir::new().expect("a directory"), data.to_owned(), flags, &[])
+    }
+
     /// Like [`Server::start`], for a server that requires TLS, so that its health page cannot be polled. It
     /// counts as ready when its log says so.
     ///
@@ -192,10 +204,7 @@ impl Server {
         let dir = TempDir::new().expect("a directory");
         let data = dir.path().join("data");
         let cluster = format!("--initial-cluster={NAME}={PEER_URL},other=http://127.0.0.1:1");
-        // Under its own name, Mainstay would not even create its log.
-        let mut as_etcd = without_variables();
-        as_etcd.arg0("etcd");
-        let server = Server::launch_with(as_etcd, dir, data, &[&[&*cluster], flags].concat(), &[]);
+        let server = Server::launch_with(as_etcd(), dir, data, &[&[&*cluster], flags].concat(), &[]);
         assert!(server.logs("serving peer traffic"), "no peer listener");
         server
     }

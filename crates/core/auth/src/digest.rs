@@ -12,7 +12,7 @@ pub struct PasswordDigest(pub [u8; 16]);
 impl PasswordDigest {
     /// The digest of a stored hash.
     pub fn of(hash: &[u8]) -> PasswordDigest {
-        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, hash), b"mainstay password digest");
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, hash), b"mainstay-password-digest");
         PasswordDigest(std::array::from_fn(|position| tag.as_ref()[position]))
     }
 }

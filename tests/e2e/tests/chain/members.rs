@@ -55,7 +55,7 @@ impl Members {
             "--heartbeat-interval=50".to_owned(),
             "--election-timeout=500".to_owned(),
         ];
-        let mut server = Server::launch_on(&self.data(n), &flags.each_ref().map(String::as_str));
+        let mut server = Server::launch_founder(&self.data(n), &flags.each_ref().map(String::as_str));
         let peers = poll(|| server.read_listeners().peer);
         self.network.state().peers[n] =
             Some(peers.unwrap_or_else(|| panic!("the member does not listen: {}", server.log())));
