@@ -16,7 +16,8 @@ use crate::{
     error::Error,
     gather::Reader,
     objects::{Object, SERVICES, encode},
-    plan::{Outcome, Plan, Step},
+    outcome::Outcome,
+    plan::{Plan, Step},
     server::ApiServer,
 };
 

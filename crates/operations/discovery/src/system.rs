@@ -72,7 +72,7 @@ impl SystemNames {
             for kind in kinds {
                 match self.ask(Query::query(name.clone(), *kind)).await {
                     Ok(answers) => {
-                        records.extend(answers.into_iter().filter(|one| one.record_type() == *kind))
+                        records.extend(answers.into_iter().filter(|one| one.record_type() == *kind));
                     }
                     Err(error) => failure = io::Error::other(format!("lookup {name}: {error}")),
                 }
