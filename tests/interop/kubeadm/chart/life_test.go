@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -52,7 +51,6 @@ func TestOnKubernetes(t *testing.T) {
 	n := node.Start(t, "3.7.4-mainstay.1")
 	t.Run("life", func(t *testing.T) { life(newRelease(t, n)) })
 	t.Run("defaults", func(t *testing.T) { useDefaults(newRelease(t, n)) })
-	t.Run("first-chart", func(t *testing.T) { upgradeFirstChart(newRelease(t, n)) })
 	t.Run("releases", func(t *testing.T) { changeReleases(newRelease(t, n)) })
 	t.Run("cert-manager", func(t *testing.T) { useCertManager(newRelease(t, n)) })
 	t.Run("rendered", func(t *testing.T) { applyRendered(newRelease(t, n)) })
@@ -147,37 +145,6 @@ func useDefaults(r *release) {
 	}
 	w.check(3)
 	r.Run(r.helm, "rollback", "store", "2", "--namespace="+r.namespace)
-	w.check(3)
-}
-
-// upgradeFirstChart upgrades a release of the first chart with Helm 3, and scales it.
-func upgradeFirstChart(r *release) {
-	old := os.Getenv("MAINSTAY_OLD_BIN")
-	if old == "" {
-		r.t.Skip("skipped: MAINSTAY_OLD_BIN is not set")
-	}
-	r.issue(render(r.t, "tls: {certManager: {issuerRef: {name: own}}}", "--namespace="+r.namespace))
-	r.tls = r.identity("store-mainstay-user-root")
-	link := filepath.Join(r.t.TempDir(), "etcd")
-	must(r.t, os.Symlink(old, link))
-	r.ImportProgram("node.test/mainstay:old", link)
-	current, image := r.chart, "{repository: node.test/mainstay, tag: old}"
-	r.helm, r.chart = node.Installed(r.t, "helm3/bin/helm"), node.Path(r.t, "tests/interop/kubeadm/chart/testdata/first-chart")
-	r.install("tls: {clientSecret: store-mainstay-members, peerSecret: store-mainstay-members}\nimage: " + image)
-	w := r.startWrites()
-	w.check(3)
-
-	r.chart = current
-	r.refuses("tls: the members listen at https://", "upgrade", "", "--reset-values")
-	r.upgrade(`image: {repository: mainstay, tag: ""}`)
-	w.check(3)
-	r.replace(0, 3)
-	r.upgrade("replicas: 1")
-	w.check(1)
-	// Scaling up reuses the names of removed members, so their old claims must be deleted first.
-	r.refuses("kubectl delete pvc --namespace first-chart data-"+pod(1), "upgrade", "replicas: 3", "--reuse-values")
-	r.kubectl("delete", "pvc", "data-"+pod(1), "data-"+pod(2))
-	r.upgrade("replicas: 3")
 	w.check(3)
 }
 

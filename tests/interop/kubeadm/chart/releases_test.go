@@ -11,7 +11,7 @@ import (
 // failover is the longest time without an acknowledged write: an election may take two election timeouts.
 const failover = 2500 * time.Millisecond
 
-// securedEarlier has the values of a cluster for production that the chart of 0.1 knows.
+// securedEarlier has the values of a cluster for production that the chart of the last release knows.
 const securedEarlier = `
 tls: {generate: true, users: [shop]}
 auth: {enabled: true}
@@ -25,13 +25,13 @@ func changeReleases(r *release) {
 	if binary == "" || source == "" {
 		r.t.Skip("skipped: MAINSTAY_RELEASED and MAINSTAY_RELEASED_SOURCE are not set")
 	}
-	r.ImportBuild("docker.io/library/mainstay:0.1.0", binary)
+	r.ImportBuild("docker.io/library/mainstay:released", binary)
 	current, earlier := r.chart, filepath.Join(source, "packaging/chart")
 	r.startBucket()
 	r.newKey("encryption", "volume-key")
 	encrypted := "--set=backup.encryptTo=" + r.newKey("backup", "backup-key")
 	r.chart = earlier
-	r.install(securedEarlier, encrypted)
+	r.install(securedEarlier, encrypted, "--set=image.tag=released")
 	r.tls = r.identity("store-mainstay-user-root")
 	w := r.startWrites()
 	w.check(3)
@@ -54,13 +54,13 @@ func changeReleases(r *release) {
 		}
 	}
 	r.chart = current
-	r.upgrade("")
+	r.upgrade(`image: {tag: ""}`)
 	check(false)
 	r.chart = earlier
-	must(r.t, r.try("upgrade", securedEarlier, encrypted))
+	must(r.t, r.try("upgrade", securedEarlier, encrypted, "--set=image.tag=released"))
 	check(true)
 	r.chart = current
-	r.upgrade("")
+	r.upgrade(`image: {tag: ""}`)
 	check(false)
 
 	r.awaitBackup(w)
@@ -71,12 +71,13 @@ func changeReleases(r *release) {
 	w.check(3)
 }
 
-// checkRelease checks that each member runs 0.1, or that none does.
+// checkRelease checks that each member runs the last release, or that none does.
 func (r *release) checkRelease(isEarlier bool) {
 	r.t.Helper()
 	for i := range 3 {
-		metrics := r.get("http://" + r.host(i) + ":2381/metrics")
-		if strings.Contains(metrics, "\nmainstay_build_info{") == isEarlier {
+		// Between two releases, both builds have the same version.
+		image := r.kubectl("get", "pod", pod(i), "--output=jsonpath={.status.containerStatuses[0].image}")
+		if strings.Contains(image, ":released") != isEarlier {
 			r.t.Errorf("%s runs the wrong release", pod(i))
 		}
 	}

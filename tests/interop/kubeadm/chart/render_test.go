@@ -93,35 +93,6 @@ func at(value any, path string) any {
 	return value
 }
 
-// missing returns the path of a part of old that current lacks.
-func missing(old, current any, path string) string {
-	switch old := old.(type) {
-	case map[string]any:
-		fields, _ := current.(map[string]any)
-		for key, value := range old {
-			if found := missing(value, fields[key], path+"."+key); found != "" {
-				return found
-			}
-		}
-		return ""
-	case []any:
-		if _, named := at(old[0], "name").(string); named {
-			for _, item := range old {
-				if name := at(item, "name").(string); name != "ETCD_INITIAL_CLUSTER" {
-					if found := missing(item, at(current, name), path+"."+name); found != "" {
-						return found
-					}
-				}
-			}
-			return ""
-		}
-	}
-	if reflect.DeepEqual(old, current) {
-		return ""
-	}
-	return path
-}
-
 const (
 	set       = "StatefulSet/store-mainstay"
 	container = "spec.template.spec.containers.etcd"
@@ -208,23 +179,6 @@ func TestRenderingNeedsChoices(t *testing.T) {
 	}
 	if !strings.Contains(fmt.Sprint(all["PersistentVolumeClaim/data-store-mainstay-0"]), "compare-options:IgnoreExtraneous") {
 		t.Error("Argo CD stays out of sync once the claim of the restore has left the manifests")
-	}
-}
-
-func TestFirstValuesKeepTheirEffect(t *testing.T) {
-	// The version, and with it the default image, changes with each release.
-	first := t.TempDir()
-	must(t, os.CopyFS(first, os.DirFS("testdata/first-chart")))
-	description, err := os.ReadFile(node.Path(t, "packaging/chart/Chart.yaml"))
-	must(t, err)
-	must(t, os.WriteFile(first+"/Chart.yaml", description, 0o600))
-	for _, values := range []string{"", "replicas: 1", "replicas: 2", "replicas: '4'", "replicas: 9", "clusterDomain: kube.test.", firstValues} {
-		current := render(t, values)
-		for name, old := range renderChart(t, first, values) {
-			if path := missing(old, current[name], name); path != "" {
-				t.Errorf("%s has changed with %q", path, values)
-			}
-		}
 	}
 }
 

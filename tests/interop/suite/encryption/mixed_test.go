@@ -91,8 +91,7 @@ func TestMixedCluster(t *testing.T) {
 	}
 }
 
-// TestRefusals gives an encrypted directory to programs that lack its key. MAINSTAY_RELEASED names
-// a release from before encryption, to try that as well.
+// TestRefusals gives an encrypted directory to programs that lack its key.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	key, other := newKey(t), newKey(t)
@@ -142,12 +141,6 @@ func TestRefusals(t *testing.T) {
 
 	refuses(t, harness.MustEtcd(t, "3.7"), dir, "")
 	refuses(t, harness.MustEtcd(t, "3.5"), dir, "")
-	released := harness.Binary{Label: "released", Path: os.Getenv("MAINSTAY_RELEASED"), Prefix: []string{"server"}}
-	if released.Path != "" {
-		refuses(t, released, dir, "")
-		released.Prefix = append(released.Prefix, "--replace-lost-member")
-		refuses(t, released, dir, "")
-	}
 	secret := strings.TrimSpace(read(t, key.path))
 	copied := filepath.Join(t.TempDir(), "copied")
 	run(t, "etcdutl", "snapshot", "restore", db, "--skip-hash-check", "--data-dir", copied, key.flag())
@@ -162,12 +155,6 @@ func TestRefusals(t *testing.T) {
 	run(t, "encryption", "disable", dir, key.flag())
 	refuses(t, ours(t, key.flag()), dir, "mainstay encryption enable")
 	fails(t, "is not encrypted", "etcdutl", "defrag", "--data-dir", dir, key.flag())
-	if released.Path != "" {
-		// This also shows that encryption was the reason for its refusals.
-		old := harness.Start(t, released, harness.Options{DataDir: dir})
-		holds(t, old, 20)
-		must(t, old.Stop())
-	}
 
 	must(t, os.Mkdir(filepath.Join(dir, "member.lost-1"), 0o700))
 	_, warnings, _ := attempt(t, nil, "encryption", "enable", dir, key.flag())

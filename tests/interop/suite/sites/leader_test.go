@@ -170,7 +170,7 @@ func TestPriorities(t *testing.T) {
 	s.await("status", "handed over to a member with a higher priority")
 }
 
-// TestMixedCluster has a member of an earlier release and one of etcd. Neither knows priorities.
+// TestMixedCluster has a member of the last release, and one of etcd, which knows no priorities.
 func TestMixedCluster(t *testing.T) {
 	if released.Path == "" {
 		t.Skip("skipped: MAINSTAY_RELEASED is not set")
