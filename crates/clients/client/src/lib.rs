@@ -46,8 +46,6 @@ pub use settings::{Settings, Tls};
 pub use stream::Replies;
 pub use tls::{authorities, certificate, trust_everybody};
 pub use watch::Watch;
-/// The earlier name of [`WatchReply`].
-pub use watches::WatchReply as Told;
 pub use watches::{WatchReply, Watches};
 
 /// The range end for all keys with `prefix`. It is the next key without this prefix, or a zero byte if there

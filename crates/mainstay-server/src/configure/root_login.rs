@@ -8,7 +8,7 @@ pub(crate) fn read(settings: &Settings) -> Result<Option<(String, String)>> {
     let Some(path) = &settings.auth.root_password_file else { return Ok(None) };
     let about = || format!("--root-password-file {}", path.display());
     let bytes = usertext::read_file(path).with_context(about)?;
-    let text = String::from_utf8(usertext::encoding::to_utf8(&bytes).into_owned()).with_context(about)?;
+    let text = String::from_utf8(usertext::encoding::to_utf8(&bytes)).with_context(about)?;
     let password = text.trim_end_matches(['\r', '\n']);
     ensure!(!password.is_empty(), "{} is empty", about());
     Ok(Some(("root".to_owned(), password.to_owned())))

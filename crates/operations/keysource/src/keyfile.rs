@@ -55,7 +55,8 @@ pub fn add_key(path: &Path) -> io::Result<String> {
         let about = fs::metadata(&path)?;
         let old = read_file(&path)?;
         let keys = parse::keys(&old).map_err(|why| io::Error::other(format!("it {why}")))?;
-        let mut text = Zeroizing::new([&line(&key)[..], &usertext::encoding::to_utf8(&old)].concat());
+        let old = Zeroizing::new(usertext::encoding::to_utf8(&old));
+        let mut text = Zeroizing::new([&line(&key)[..], &old].concat());
         // Comments are kept, unless the old key is raw bytes or spans several lines.
         if !parse::keys(&text).is_ok_and(|all| all.get(1..) == Some(&keys[..])) {
             text = line(&key);

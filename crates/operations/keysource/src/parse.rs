@@ -25,7 +25,7 @@ pub(crate) fn keys(input: &[u8]) -> Result<Vec<Secret>, String> {
     if input.len() > INPUT_BYTES_MAX {
         return Err(format!("is larger than {INPUT_BYTES_MAX} bytes; {EXPECTED}"));
     }
-    let text = Zeroizing::new(usertext::encoding::to_utf8(input).into_owned());
+    let text = Zeroizing::new(usertext::encoding::to_utf8(input));
     let keys = match lines(&text) {
         Some(lines) => from_lines(&lines)?,
         None => vec![raw(input)?],

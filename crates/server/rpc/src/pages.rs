@@ -303,30 +303,8 @@ pub(crate) fn fuzz_revision(json: &[u8]) {
 /// The values of a query parameter, decoded, in order.
 fn query_values(request: &Parts, name: &str) -> Vec<String> {
     let query = request.uri.query().unwrap_or("");
-    query
-        .split('&')
-        .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-        .filter(|(key, _)| url_decode(key) == name)
-        .map(|(_, value)| url_decode(value))
-        .collect()
-}
-
-fn url_decode(text: &str) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, after)) = rest.split_first() {
-        let hex = |at: usize| char::from(*after.get(at)?).to_digit(16);
-        rest = after;
-        match (byte, hex(0), hex(1)) {
-            (b'%', Some(high), Some(low)) => {
-                out.push((high << 4 | low) as u8);
-                rest = &after[2..];
-            }
-            (b'+', ..) => out.push(b' '),
-            _ => out.push(byte),
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    let pairs = form_urlencoded::parse(query.as_bytes());
+    pairs.filter(|(key, _)| key == name).map(|(_, value)| value.into_owned()).collect()
 }
 
 fn report_unhealthy(thread: &Thread, path: &str, output: &str) {

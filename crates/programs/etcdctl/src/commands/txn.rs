@@ -1,6 +1,9 @@
 //! `txn`: reads comparisons and operations from standard input.
 
-use std::{collections::VecDeque, io::BufRead};
+use std::{
+    collections::VecDeque,
+    io::{BufRead, BufReader, IsTerminal},
+};
 
 use cmdline::{Advice, Command, Outcome, Program, words::from_bytes};
 use golang::{quote, quote_bytes};
@@ -24,7 +27,13 @@ pub(crate) async fn run(mut context: Context) -> Done {
     let prompt = |text: &str| if interactive { say(text) } else { Ok(()) };
     let mut request = pb::TxnRequest::default();
     prompt("compares:\n")?;
-    let input = encoding::utf8_input(std::io::stdin().lock()).map_err(|error| invalid(error.to_string()))?;
+    let stdin = std::io::stdin().lock();
+    // The search for a byte-order mark would hold back an empty first line.
+    let input: Box<dyn BufRead> = if stdin.is_terminal() {
+        Box::new(stdin)
+    } else {
+        Box::new(BufReader::new(encoding::utf8_input(stdin)))
+    };
     let mut input = Lines { input, ahead: VecDeque::new(), interactive };
     while let Some(line) = input.next()? {
         request.compare.push(parse_compare(&line).map_err(invalid)?);

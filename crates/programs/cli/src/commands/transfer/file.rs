@@ -72,9 +72,7 @@ pub(super) fn read(path: &str) -> Done<Input> {
                 .map_err(|error| Failed::new(format!("{path} cannot be read: {error}")))?,
         ),
     };
-    let broken = |error: std::io::Error| Failed::new(format!("the input cannot be read: {error}"));
-    let input = encoding::utf8_input(BufReader::new(input)).map_err(broken)?;
-    let all = read_documents(input).map_err(|reason| {
+    let all = read_documents(BufReader::new(encoding::utf8_input(input))).map_err(|reason| {
         Failed::new(reason)
             .next(advice!("lines as `{}` writes them; nothing was imported", mainstay!("kv export")))
     })?;
