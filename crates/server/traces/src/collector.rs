@@ -63,16 +63,27 @@ impl Refusal {
 /// A collector, and the connection to it.
 pub(crate) struct Collector {
     endpoint: Endpoint,
-    url: String,
+    /// Each request has the same.
+    head: Request<()>,
     /// The task drives the connection, and is aborted when the `JoinSet` is dropped.
     connection: Option<(SendRequest<Bytes>, JoinSet<()>)>,
 }
 
 impl Collector {
-    /// Does not connect yet. `None` if the address is invalid.
-    pub(crate) fn new(address: &str) -> Option<Collector> {
-        let endpoint = Endpoint::parse(&format!("http://{address}"), false).ok()?;
-        Some(Collector { endpoint, url: format!("http://{address}{METHOD}"), connection: None })
+    /// Does not connect yet. `address` is a target of gRPC; `None` if it is invalid, or names a server for DNS.
+    pub(crate) fn new(address: &str, headers: HeaderMap) -> Option<Collector> {
+        let (endpoint, authority) = if address.starts_with("unix:") {
+            (Endpoint::parse(address, false).ok()?, "localhost")
+        } else {
+            let host = ["dns:///", "passthrough:///"].iter().find_map(|scheme| address.strip_prefix(scheme));
+            let host = Some(host.unwrap_or(address)).filter(|host| !host.contains('/'))?;
+            (Endpoint::parse(&format!("http://{host}"), false).ok()?, host)
+        };
+        let mut head = Request::post(format!("http://{authority}{METHOD}")).body(()).ok()?;
+        *head.headers_mut() = headers;
+        head.headers_mut().insert("content-type", HeaderValue::from_static("application/grpc"));
+        head.headers_mut().insert("te", HeaderValue::from_static("trailers"));
+        Some(Collector { endpoint, head, connection: None })
     }
 
     /// Sends a batch within `time`.
@@ -86,7 +97,7 @@ impl Collector {
             // The collector may have closed an idle connection. Resending is safe, because it recognizes
             // duplicate spans by their ids.
             if let Some((sender, task)) = self.connection.take()
-                && let Ok(reply) = call(sender.clone(), &self.url, message.clone()).await
+                && let Ok(reply) = call(sender.clone(), self.head.clone(), message.clone()).await
             {
                 self.connection = Some((sender, task));
                 return reply;
@@ -98,7 +109,7 @@ impl Collector {
             let mut task = JoinSet::new();
             // The call reports errors of the connection.
             task.spawn(async { drop(connection.await) });
-            let reply = call(sender.clone(), &self.url, message).await?;
+            let reply = call(sender.clone(), self.head.clone(), message).await?;
             self.connection = Some((sender, task));
             reply
         };
@@ -111,11 +122,9 @@ impl Collector {
 /// Makes one call. The outer error is a connection error.
 async fn call(
     sender: SendRequest<Bytes>,
-    url: &str,
+    head: Request<()>,
     message: Bytes,
 ) -> Result<Result<ExportTraceServiceResponse, Refusal>, Refusal> {
-    let head = Request::post(url).header("content-type", "application/grpc").header("te", "trailers");
-    let head = head.body(()).map_err(Refusal::broken)?;
     let mut sender = sender.ready().await.map_err(Refusal::broken)?;
     let (response, mut request) = sender.send_request(head, false).map_err(Refusal::broken)?;
     request.send_data(message, true).map_err(Refusal::broken)?;
@@ -206,6 +215,23 @@ mod tests {
     /// A status with the code 8 and a `RetryInfo` of 7.5 seconds, as Go's library encodes it.
     const RETRY: &str = "CAgaNgoodHlwZS5nb29nbGVhcGlzLmNvbS9nb29nbGUucnBjLlJldHJ5SW5mbxIKCggIBxCAyrXuAQ";
 
+    #[test]
+    fn addresses_are_targets_of_grpc() {
+        let reached = |address| {
+            let endpoint = Collector::new(address, HeaderMap::new())?.endpoint;
+            Some(endpoint.socket.map_or(endpoint.authority, |path| path.display().to_string()))
+        };
+        for address in ["otel:4317", "dns:///otel:4317", "passthrough:///otel:4317"] {
+            assert_eq!(reached(address).as_deref(), Some("otel:4317"));
+        }
+        for address in ["unix:/run/otel", "unix:///run/otel"] {
+            assert_eq!(reached(address).as_deref(), Some("/run/otel"));
+        }
+        for address in ["otel", "dns://resolver:53/otel:4317", "http://otel:4317", "unix:"] {
+            assert_eq!(reached(address), None, "{address}");
+        }
+    }
+
     #[tokio::test]
     async fn retries_follow_the_status_of_the_collector() {
         let seconds = |seconds| Some(Duration::from_secs_f64(seconds));
@@ -218,7 +244,8 @@ mod tests {
             ("3", RETRY, None),
         ];
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut collector = Collector::new(&listener.local_addr().unwrap().to_string()).unwrap();
+        let mut collector =
+            Collector::new(&listener.local_addr().unwrap().to_string(), HeaderMap::new()).unwrap();
         tokio::spawn(async move {
             // Each connection serves two calls, and breaks with the third.
             for pair in cases.chunks(2) {

@@ -18,8 +18,9 @@ use telemetry::{
 use tokio::runtime::Runtime;
 
 use crate::{
+    Identity,
     collector::Collector,
-    otlp::{self, ExportTraceServiceRequest, Identity},
+    otlp::{self, ExportTraceServiceRequest},
 };
 
 // These limits are the same as in OpenTelemetry's library for Go, which etcd uses.
@@ -43,7 +44,7 @@ const TICK: Duration = Duration::from_millis(200);
 
 /// The address of the collector is invalid.
 #[derive(Debug, thiserror::Error)]
-#[error("{address:?} is not the address of a collector, HOST:PORT")]
+#[error("{address:?} is not the address of a collector: HOST:PORT, dns:///HOST:PORT or unix:PATH")]
 pub struct AddressError {
     address: String,
 }
@@ -57,7 +58,7 @@ pub struct Exporter {
 }
 
 impl Exporter {
-    /// Starts to send to a collector at `host:port`, which may not be available yet.
+    /// Starts to send to a collector, which may not be available yet.
     ///
     /// # Errors
     /// Fails with [`AddressError`] as the source, or if the thread cannot be started.
@@ -69,8 +70,7 @@ impl Exporter {
     ) -> io::Result<Exporter> {
         let invalid =
             || io::Error::new(io::ErrorKind::InvalidInput, AddressError { address: address.into() });
-        let has_port = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        let collector = Collector::new(address).filter(|_| has_port).ok_or_else(invalid)?;
+        let collector = Collector::new(address, identity.headers.clone()).ok_or_else(invalid)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let closing = Arc::new(AtomicBool::new(false));
         let closes = Arc::clone(&closing);

@@ -9,7 +9,8 @@
 
 mod collector;
 mod export;
+mod identity;
 mod otlp;
 
 pub use export::{AddressError, Exporter};
-pub use otlp::Identity;
+pub use identity::Identity;

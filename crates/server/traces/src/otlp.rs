@@ -6,6 +6,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use prost::{Message, Oneof};
 use telemetry::span::{Attribute, Parent, Scope as From, Span as Finished};
 
+use crate::Identity;
+
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ExportTraceServiceRequest {
     #[prost(message, repeated, tag = "1")]
@@ -142,9 +144,8 @@ pub(crate) fn request(identity: &Identity, batch: &[Finished]) -> ExportTraceSer
         spans: batch.iter().filter(|span| span.scope == scope).map(span).collect(),
     };
     let scope_spans = scopes.into_iter().map(of_scope).filter(|scope| !scope.spans.is_empty()).collect();
-    let instance = identity.instance_id.as_ref().map(|id| ("service.instance.id", id));
-    let named = instance.into_iter().chain([("service.name", &identity.service_name)]);
-    let attributes = named.map(|(key, text)| pair(key, &Attribute::Text(text.clone()))).collect();
+    let attributes =
+        identity.attributes.iter().map(|(key, text)| pair(key, &Attribute::Text(text.clone()))).collect();
     ExportTraceServiceRequest {
         resource_spans: vec![ResourceSpans { resource: Some(Resource { attributes }), scope_spans }],
     }
@@ -193,13 +194,4 @@ fn pair(key: &str, value: &Attribute) -> KeyValue {
 fn nanos(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
-}
-
-/// The identity of the sender.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
-    /// The same on all members.
-    pub service_name: String,
-    /// Unique to each member.
-    pub instance_id: Option<String>,
 }

@@ -22,6 +22,7 @@ fn collector() -> (String, impl FnOnce() -> (String, Bytes)) {
         let (socket, _) = listener.accept().await.unwrap();
         let mut connection = h2::server::handshake(socket).await.unwrap();
         let (request, mut respond) = connection.accept().await.unwrap().unwrap();
+        assert_eq!(request.headers()["tenant"], "shop");
         let path = request.uri().path().to_owned();
         let mut body = request.into_body();
         let read = async {
@@ -70,7 +71,7 @@ fn spans_are_sent_to_the_collector() {
     let (address, request) = collector();
     let (tracer, finished) = Tracer::new(1_000_000);
     let tracer = Arc::new(tracer);
-    let identity = Identity { service_name: "etcd".into(), instance_id: Some("m1".into()) };
+    let identity = Identity::new("etcd", "m1", |_| Some("tenant=shop".into()));
     let exporter = Exporter::start(&address, identity, Arc::clone(&tracer), finished).unwrap();
     let (ids, parent) = tracer.follow(None).unwrap();
     let (inner, outer) = within(ids);
@@ -80,7 +81,9 @@ fn spans_are_sent_to_the_collector() {
     let (path, message) = request();
     assert_eq!(path, "/opentelemetry.proto.collector.trace.v1.TraceService/Export");
     let contains = |part: &[u8]| message.windows(part.len()).any(|window| window == part);
-    for text in ["service.instance.id", "m1", "etcd", "put", "etcdserverpb.KV/Put", "Send raft proposal"] {
+    for text in
+        ["service.instance.id", "m1", "etcd", "shop", "put", "etcdserverpb.KV/Put", "Send raft proposal"]
+    {
         assert!(contains(text.as_bytes()), "{text}");
     }
     // Field 4 with eight bytes is the parent of the inner span.
@@ -92,7 +95,7 @@ fn a_silent_collector_does_not_hold_up_the_end() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let (tracer, finished) = Tracer::new(1_000_000);
     let tracer = Arc::new(tracer);
-    let identity = Identity { service_name: "etcd".into(), instance_id: None };
+    let identity = Identity::new("etcd", "", |_| None);
     let address = listener.local_addr().unwrap().to_string();
     let exporter = Exporter::start(&address, identity, Arc::clone(&tracer), finished).unwrap();
     let (ids, parent) = tracer.follow(None).unwrap();
@@ -106,7 +109,10 @@ fn a_silent_collector_does_not_hold_up_the_end() {
 #[test]
 fn an_address_without_a_port_is_refused() {
     let (tracer, finished) = Tracer::new(0);
-    let identity = Identity { service_name: "etcd".into(), instance_id: None };
+    let identity = Identity::new("etcd", "", |_| None);
     let refused = Exporter::start("localhost", identity, Arc::new(tracer), finished).unwrap_err();
-    assert_eq!(refused.to_string(), "\"localhost\" is not the address of a collector, HOST:PORT");
+    assert_eq!(
+        refused.to_string(),
+        "\"localhost\" is not the address of a collector: HOST:PORT, dns:///HOST:PORT or unix:PATH"
+    );
 }

@@ -300,10 +300,8 @@ fn open_audit_log(settings: config::Audit) -> Result<Arc<rpc::AuditLog>> {
 fn start_traces(settings: &config::Tracing) -> Result<(Arc<Tracer>, traces::Exporter)> {
     let (tracer, finished) = Tracer::new(settings.samples_per_million);
     let tracer = Arc::new(tracer);
-    let identity = traces::Identity {
-        service_name: settings.service_name.clone(),
-        instance_id: Some(settings.instance_id.clone()).filter(|id| !id.is_empty()),
-    };
+    let identity =
+        traces::Identity::new(&settings.service_name, &settings.instance_id, |name| std::env::var(name).ok());
     let exporter = traces::Exporter::start(&settings.address, identity, Arc::clone(&tracer), finished)
         .context("--distributed-tracing-address")?;
     log!(Info, "distributed tracing setup enabled");
