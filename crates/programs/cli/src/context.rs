@@ -2,6 +2,7 @@
 
 mod choice;
 pub(crate) mod file;
+mod kubeadm;
 pub(crate) mod password;
 mod suggest;
 
@@ -53,6 +54,8 @@ pub(crate) struct Context {
     /// The variable that takes precedence over the current context.
     pub(crate) overriding: Option<&'static str>,
     choice: Choice,
+    /// The connection of this control-plane node, if nothing names a cluster and the command does not use it.
+    unused_node: Option<kubeadm::Connection>,
     /// What leads suggested commands to this cluster.
     pub(crate) cluster: Cluster,
     /// The password from a file or the terminal, which is read once.
@@ -117,9 +120,34 @@ impl Context {
             contexts,
             overriding,
             choice,
+            unused_node: None,
             cluster,
             password: Arc::default(),
         })
+    }
+
+    /// Like [`Context::new`], with what this machine says about its cluster.
+    pub(crate) fn on_this_machine(call: Call<Run>, variables: Vec<(String, String)>) -> Done<Context> {
+        let mut context = Context::of(&call.path, call.flags, call.args, &variables)?;
+        context.look_at_node(&call.path, Path::new(kubeadm::MANIFEST))?;
+        Ok(context)
+    }
+
+    fn look_at_node(&mut self, path: &[&str], manifest: &Path) -> Done {
+        if !matches!(self.choice, Choice::Flags) || CONNECTION.iter().any(|name| self.flags.changed(name)) {
+            return Ok(());
+        }
+        let Some(node) = kubeadm::Connection::read(manifest) else { return Ok(()) };
+        if !matches!(path, [name] if kubeadm::READERS.contains(name)) {
+            self.unused_node = Some(node);
+            return Ok(());
+        }
+        output::eprint_text(&format!("Using the endpoints and certificates in {}\n", manifest.display()));
+        for (name, value) in node.0 {
+            self.set(name, &value)?;
+            self.cluster = std::mem::take(&mut self.cluster).with_flag(name, &value);
+        }
+        Ok(())
     }
 
     /// A copy with the same flags, for checking the cluster after a command has failed.

@@ -150,7 +150,7 @@ pub fn run(words: &[String]) -> ExitCode {
     secrets::show_keys(&call.path, &call.flags, &call.args);
     let run = call.run;
     let goes_back = call.path.first().copied().filter(|name| ["restore", "undo"].contains(name));
-    let context = match Context::new(call, variables()) {
+    let context = match Context::on_this_machine(call, variables()) {
         Ok(context) => context,
         Err(failed) => return end(Err(failed)),
     };

@@ -115,6 +115,9 @@ impl Context {
 
     /// An error that names the context where it matters, with a remedy that works beside one.
     pub(crate) fn explain(&self, mut failed: Failed) -> Failed {
+        if let Some(node) = self.unused_node.as_ref().filter(|_| failed.unanswered) {
+            failed.next = advice!("for the cluster of this control-plane node, {}", node.context_add());
+        }
         let Some(entry) = self.named() else { return failed };
         let needs_login = matches!(failed.reason, Some(Reason::NoUser | Reason::AuthenticationFailed));
         if needs_login {
