@@ -271,6 +271,22 @@ fn a_release_needs_no_failed_step_and_the_tests_of_its_files_on_its_commit() {
 }
 
 #[test]
+fn a_pass_from_before_the_last_release_does_not_count() {
+    let repository = Repository::with_steps(&[("other", "", None)]);
+    repository.run(".ci/long other");
+    repository.commit();
+    assert!(repository.run(".ci/long --may-release").passed);
+    repository.git(&["branch", "released"]);
+    repository.write("tests/compat/releases.tsv", "commit\trelease\nreleased\t1.2.2\n");
+    repository.commit();
+    let run = repository.run(".ci/long --may-release");
+    assert!(!run.passed && run.output.contains("other has not run since the last release"), "{run:?}");
+    repository.run(".ci/long other");
+    repository.commit();
+    assert!(repository.run(".ci/long --may-release").passed);
+}
+
+#[test]
 fn only_what_the_steps_write_is_taken_from_another_checkout() {
     let repository = Repository::with_steps(&[]);
     repository.write("tests/fuzz/corpus/grpc/old", "");
