@@ -86,11 +86,11 @@ table! {
     MemberCertificate "member-certificate" Alerts "a member's certificate expires soon, has expired, or is revoked";
     AuthorityCertificate "authority-certificate" Alerts "the same for an authority";
     ClientCertificate "client-certificate" Alerts "the same for a client that was connected in the last hour";
-    ApiServerCertificate "apiserver-certificate" Alerts "the same for a certificate that [the API server](apiserver.md#generated-certificates) was given; only its own metrics and log show this";
-    ApiServerUnreadable "apiserver-unreadable" Alerts "the API server [cannot list a resource](apiserver.md#unreadable-objects); only its own metrics and log show this";
-    ApiServerAddress "apiserver-address" Alerts "two [services](apiserver.md#services) have the same cluster IP or node port; only the API server's metrics and log show this";
-    ApiServerMemory "apiserver-memory" Alerts "stored objects have nearly used up [their part](apiserver.md#memory) of the API server's memory; only its own metrics and log show this";
-    ApiServerWebhook "apiserver-webhook" Alerts "the API server's last call of [a webhook](apiserver.md#admission) has failed; only its own metrics and log show this";
+    ApiServerCertificate "apiserver-certificate" Alerts "the same for a certificate that [the API server](apiserver-reference.md#generated-certificates) was given; only its own metrics and log show this";
+    ApiServerUnreadable "apiserver-unreadable" Alerts "the API server [cannot list a resource](apiserver-reference.md#unreadable-objects); only its own metrics and log show this";
+    ApiServerAddress "apiserver-address" Alerts "two [services](apiserver-reference.md#services) have the same cluster IP or node port; only the API server's metrics and log show this";
+    ApiServerMemory "apiserver-memory" Alerts "stored objects have nearly used up [their part](apiserver-reference.md#memory) of the API server's memory; only its own metrics and log show this";
+    ApiServerWebhook "apiserver-webhook" Alerts "the API server's last call of [a webhook](apiserver-reference.md#admission) has failed; only its own metrics and log show this";
     TlsFiles "tls-files" Alerts "a member's files for TLS have changed, and cannot be used";
     TrustDiffers "trust-differs" AlertsIfLasting "a member trusts other authorities than the rest, or lacks some of their revocations";
     HandshakesRefused "handshakes-refused" Alerts "20 handshakes of clients in two minutes have failed over a certificate";
