@@ -13,7 +13,7 @@ import (
 
 // The tests in this file are about the cluster that a location belongs to, after restores and lost disks.
 
-var restoreChoice = regexp.MustCompile(`mainstay (restore .*--lineage (\S+).*)`)
+var restoreChoice = regexp.MustCompile(`mainstay (restore .*--lineage=(\S+).*)`)
 
 // choices requires that a plain restore is refused. It returns the lineages of the commands that are offered instead.
 func choices(t *testing.T, target string) (lineages []string) {

@@ -87,6 +87,14 @@ func (w *world) servesRestoredKey(members ...int) {
 	}
 }
 
+// asEtcd starts these members under the name etcd from now on. Under it, an empty member begins its log without the others.
+func (w *world) asEtcd(members ...int) {
+	w.etcd = map[int]harness.Binary{}
+	for _, n := range members {
+		w.etcd[n] = harness.Binary{Path: harness.OurCtl(w, "etcd")}
+	}
+}
+
 // startAlone starts a member, and waits until it has asked for votes in vain.
 func (w *world) startAlone(n int) {
 	m := w.start(n)
@@ -108,6 +116,7 @@ func notRestored(t *testing.T) {
 // notRestoredAndFirst lets the empty member write its first entries before it can ask anybody.
 func notRestoredAndFirst(t *testing.T) {
 	w := partlyRestored(t, 1, 2)
+	w.asEtcd(3)
 	w.startAlone(3)
 	w.start(1)
 	w.start(2)
@@ -134,6 +143,7 @@ func onlyOneRestored(t *testing.T) {
 // the restored one is away, it must not vote for the empty one.
 func restoredInBetween(t *testing.T) {
 	w := partlyRestored(t, 1)
+	w.asEtcd(2, 3)
 	w.startAlone(2)
 	w.startAlone(1)
 	w.kill(2)
@@ -195,6 +205,7 @@ func beforeThePeers(t *testing.T) {
 	w.restoreSnapshot()
 	w.kill(1, 2)
 	w.wipe(3)
+	w.asEtcd(3)
 	early := w.start(3)
 	w.until("a first log", func(context.Context) bool { return early.said("serving peer traffic") })
 	w.start(1)
