@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn only_readers_use_it_and_only_if_nothing_names_a_cluster() {
-        let reached = |pod, line| on_node(pod, line).suggest(mainstay!("du"));
+        let reached = |pod: &str, line| on_node(pod, line).suggest(mainstay!("du"));
         assert_eq!(reached(POD, "doctor"), format!("mainstay {LINE} du"));
         assert_eq!(reached(POD, "del k"), "mainstay du");
         assert_eq!(reached(POD, "doctor --endpoints x"), "mainstay --endpoints=x:2379 du");
