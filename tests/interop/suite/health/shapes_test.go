@@ -110,7 +110,7 @@ func TestShapes(t *testing.T) {
 			if s.hasContexts {
 				c.adviceReachesIt()
 			}
-			c.expect(c.root, 0, "backup now --to own-backup")
+			c.expect(c.root, 0, "backup now --to own-backup --encrypt-to none")
 			c.expect(nil, 0, "backup verify --from own-backup")
 			c.revocationIsChecked()
 			if s.hasThree() {
