@@ -20,7 +20,7 @@ const FLAGS: [(&str, &str); 4] = [
 
 /// The values of our flags.
 #[derive(Clone, Debug)]
-pub(super) struct Connection(pub(super) Vec<(&'static str, String)>);
+pub(super) struct Connection(pub(super) [(&'static str, String); 4]);
 
 impl Connection {
     /// `None` unless the manifest can be read, and has all flags.
@@ -31,13 +31,13 @@ impl Connection {
         let words = Vec::from_iter(lists.into_iter().filter_map(|list| list.as_array()).flatten());
         let value = |prefix: &str| words.iter().rev().find_map(|word| word.as_str()?.strip_prefix(prefix));
         let flags = FLAGS.into_iter().map(|(name, prefix)| Some((name, value(prefix)?.to_owned())));
-        flags.collect::<Option<_>>().map(Connection)
+        flags.collect::<Option<Vec<_>>>()?.try_into().ok().map(Connection)
     }
 
     /// The command that stores it.
     pub(super) fn context_add(&self) -> Command {
-        let flags = self.0.iter().map(|(name, value)| format!("--{name}={}", output::quoted(value)));
-        mainstay!("context add kubeadm {}", Vec::from_iter(flags).join(" "))
+        let [endpoints, ca, cert, key] = self.0.each_ref().map(|(_, value)| output::quoted(value));
+        mainstay!("context add kubeadm --endpoints={endpoints} --cacert={ca} --cert={cert} --key={key}")
     }
 }
 
