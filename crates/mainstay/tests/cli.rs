@@ -51,7 +51,7 @@ fn log(output: &Output) -> Vec<(String, String, String)> {
 
 #[test]
 fn version() {
-    let lines = ["etcd Version: 3.7.4", "Git SHA: ", "Mainstay Version: 1.2.0", "OS/Arch: "];
+    let lines = ["etcd Version: 3.7.5", "Git SHA: ", "Mainstay Version: 1.2.0", "OS/Arch: "];
     for output in [etcd(&["--version"]), etcd(&["-version=true"]), run("mainstay", &["version"], &[])] {
         assert_eq!((output.status.code(), stderr(&output)), (Some(0), ""));
         let said: Vec<_> = stdout(&output).lines().collect();
@@ -134,7 +134,7 @@ fn the_name_etcdctl_selects_etcdctl() {
     for (name, args) in [("etcdctl", &["version"][..]), ("mainstay", &["etcdctl", "version"])] {
         let output = run(name, args, &[]);
         assert_eq!(output.status.code(), Some(0), "{name} {args:?}");
-        assert_eq!(stdout(&output), "etcdctl version: 3.7.4\nAPI version: 3.7\n");
+        assert_eq!(stdout(&output), "etcdctl version: 3.7.5\nAPI version: 3.7\n");
     }
     let output = run("etcdctl", &["get"], &[]);
     assert_eq!(output.status.code(), Some(128));

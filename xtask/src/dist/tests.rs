@@ -6,7 +6,7 @@ fn release() -> Release {
     Release {
         root,
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        etcd: "3.7.4".to_owned(),
+        etcd: "3.7.5".to_owned(),
         time: 1_700_000_000,
         url: LOCAL_URL.to_owned(),
     }

@@ -26,7 +26,7 @@ pub use self::{
 };
 
 /// The etcdutl version whose output, files and exit codes this tool matches.
-const VERSION: &str = "3.7.4";
+const VERSION: &str = "3.7.5";
 const API_VERSION: &str = "3.7";
 
 /// The function of a command. It returns the text for standard output.

@@ -1,7 +1,7 @@
 //! Offline tools for the files of a member that is not running.
 //!
 //! There are four command lines:
-//! - [`run`] is etcdutl, with the output, exit codes and files of version 3.7.4.
+//! - [`run`] is etcdutl, with the output, exit codes and files of version 3.7.5.
 //! - `etcdutl bbolt ...` contains the read-only commands of bbolt's tool.
 //! - [`migrate_check`] reports what a data directory or snapshot contains, and what may surprise the operator
 //!   when another server uses it.

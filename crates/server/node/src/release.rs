@@ -17,7 +17,7 @@ impl Release {
     /// The version, `X.Y.Z`.
     pub const fn text(self) -> &'static str {
         match self {
-            Release::V3_7 => "3.7.4",
+            Release::V3_7 => "3.7.5",
             Release::V3_6 => "3.6.17",
         }
     }

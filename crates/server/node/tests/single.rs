@@ -119,7 +119,7 @@ fn leases_compaction_and_status() {
         range(&port, RangeRequest { key: Bytes::from_static(b"c"), revision: 39, ..Default::default() });
     assert_eq!(old.unwrap_err(), node::Error::Rejected(node::Rejection::Compacted));
     let status = run(&port, port.status(Caller::default(), StatusRequest {})).unwrap();
-    assert_eq!(status.version, "3.7.4");
+    assert_eq!(status.version, "3.7.5");
     assert_eq!(status.storage_version, "3.7.0");
     assert_eq!(status.leader, status.header.unwrap().member_id);
     member.stop().unwrap();

@@ -40,7 +40,7 @@ fn the_cluster_version_follows_upgrades_and_downgrades() {
     put(&members[0].port, "k", "1").unwrap();
 
     restart_all(&network, &mut members, Release::V3_7);
-    all_are(&members, "3.7.0", ("3.7.4", "3.7.0", ""));
+    all_are(&members, "3.7.0", ("3.7.5", "3.7.0", ""));
 
     // A member of an older version does not change files of a newer one.
     members[0].stop(&network);
@@ -54,7 +54,7 @@ fn the_cluster_version_follows_upgrades_and_downgrades() {
     let port = &members[first].port;
     let enable = DowngradeRequest { action: DowngradeAction::Enable.into(), version: "3.6.0".into() };
     run(port, port.downgrade(Caller::default(), enable)).unwrap();
-    all_are(&members, "3.6.0", ("3.7.4", "3.6.0", "3.6.0"));
+    all_are(&members, "3.6.0", ("3.7.5", "3.6.0", "3.6.0"));
     // The downgrade ends when the last member is downgraded, and nothing raises the version again.
     restart_all(&network, &mut members, Release::V3_6);
     all_are(&members, "3.6.0", ("3.6.17", "3.6.0", ""));

@@ -89,7 +89,7 @@ fn defaults() -> Config {
                 body: "up 1\n".into(),
             }),
             versions: Arc::new(|| Versions {
-                server: "3.7.4".into(),
+                server: "3.7.5".into(),
                 cluster: Some("3.7.0".into()),
                 storage: None,
             }),

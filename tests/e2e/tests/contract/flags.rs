@@ -242,7 +242,7 @@ fn flag_rows() -> Vec<Row> {
 fn version_and_help() {
     let version = run(&["--version"], &[]);
     assert_eq!(version.code, Some(0));
-    assert!(version.stdout.starts_with("etcd Version: 3.7.4\nGit SHA: "), "{version:?}");
+    assert!(version.stdout.starts_with("etcd Version: 3.7.5\nGit SHA: "), "{version:?}");
     assert!(version.stdout.contains("OS/Arch: "), "{version:?}");
     for flag in ["--help", "-h", "-help"] {
         let help = run(&[flag], &[]);

@@ -187,7 +187,7 @@ fn version() {
     let server = Server::shared();
     let answer = server.get("/version");
     assert_eq!((answer.status, answer.header("content-type")), (200, "application/json"));
-    assert_eq!(answer.text(), r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
+    assert_eq!(answer.text(), r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
     assert_get_only(&server, "/version");
 }
 

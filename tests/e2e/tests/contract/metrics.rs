@@ -260,7 +260,7 @@ fn the_member_and_its_disk() {
     assert_eq!(value("etcd_server_proposals_committed_total"), status.raft_index as f64);
     assert_eq!(value("etcd_server_proposals_failed_total"), 0.0);
     assert_eq!(page.value("etcd_cluster_version", &[("cluster_version", "3.7")]), 1.0);
-    assert_eq!(page.value("etcd_server_version", &[("server_version", "3.7.4")]), 1.0);
+    assert_eq!(page.value("etcd_server_version", &[("server_version", "3.7.5")]), 1.0);
     let own = format!("{:x}", status.leader);
     assert_eq!(page.value("etcd_server_id", &[("server_id", &own)]), 1.0);
     let peers = &page.families["etcd_network_known_peers"].samples;

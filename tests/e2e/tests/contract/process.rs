@@ -101,7 +101,7 @@ fn the_program_name_selects_the_command_line() {
     std::os::unix::fs::symlink(binary::mainstay(), &etcd).unwrap();
     let exit = run_command(Command::new(&etcd).arg("--version"));
     assert_eq!(exit.code, Some(0), "{exit:?}");
-    assert!(exit.stdout.starts_with("etcd Version: 3.7.4\n"), "{exit:?}");
+    assert!(exit.stdout.starts_with("etcd Version: 3.7.5\n"), "{exit:?}");
     let exit = run_command(
         Command::new(&etcd).args(["--data-dir=/dev/null/e2e", "--listen-peer-urls=http://127.0.0.1:0"]),
     );
@@ -131,7 +131,7 @@ fn the_peer_port_describes_the_member() {
     assert!(probe.json()["Now"].as_str().is_some_and(|now| now.starts_with("20")), "{}", probe.text());
 
     let version = http1::get(peer, "/version").unwrap();
-    assert_eq!(version.text(), r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
+    assert_eq!(version.text(), r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}"#);
     for path in ["/", "/health", "/metrics", "/nothing"] {
         let answer = http1::get(peer, path).unwrap();
         assert_eq!((answer.status, answer.text()), (404, "404 page not found\n"), "{path}");

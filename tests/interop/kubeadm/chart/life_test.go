@@ -48,7 +48,7 @@ func TestOnKubernetes(t *testing.T) {
 	if !node.Inside(t) {
 		return
 	}
-	n := node.Start(t, "3.7.4-mainstay.1")
+	n := node.Start(t, "3.7.5-mainstay.1")
 	t.Run("life", func(t *testing.T) { life(newRelease(t, n)) })
 	t.Run("defaults", func(t *testing.T) { useDefaults(newRelease(t, n)) })
 	t.Run("releases", func(t *testing.T) { changeReleases(newRelease(t, n)) })

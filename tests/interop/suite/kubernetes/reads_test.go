@@ -153,7 +153,7 @@ func TestStatus(t *testing.T) {
 		a.fill(3)
 		st, err := a.Maintenance.Status(a.ctx, &pb.StatusRequest{})
 		a.must(err)
-		if st.Version != "3.7.4" || st.DbSize <= 0 || st.Leader != st.Header.MemberId || st.DbSizeQuota != 2147483648 || st.DowngradeInfo == nil {
+		if st.Version != "3.7.5" || st.DbSize <= 0 || st.Leader != st.Header.MemberId || st.DbSizeQuota != 2147483648 || st.DowngradeInfo == nil {
 			a.Fatalf("%v", st)
 		}
 	})

@@ -181,7 +181,7 @@ func (t *table) status() {
 	t.Helper()
 	r, err := t.client.Status(t.ctx, t.server.Addr)
 	t.must(err)
-	if r.Version != "3.7.4" || r.DbSize <= 0 || r.Leader != r.Header.MemberId {
+	if r.Version != "3.7.5" || r.DbSize <= 0 || r.Leader != r.Header.MemberId {
 		t.Fatalf("%+v", r)
 	}
 }

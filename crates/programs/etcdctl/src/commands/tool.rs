@@ -5,7 +5,7 @@ use cmdline::{Shell, script};
 use crate::{commands::tree::PROGRAM, context::Context, fail::Done, output::say};
 
 /// The etcdctl version that this tool matches.
-const VERSION: &str = "3.7.4";
+const VERSION: &str = "3.7.5";
 const API_VERSION: &str = "3.7";
 
 pub(crate) async fn version(_: Context) -> Done {

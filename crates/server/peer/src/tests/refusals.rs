@@ -53,7 +53,7 @@ fn requests_are_checked_in_etcds_order() {
         assert!(head.contains("x-content-type-options: nosniff\r\n"), "{head}");
         assert_eq!(head.contains("x-etcd-cluster-id: c1\r\n"), status != 405, "{head}");
         if line.starts_with("GET /raft/stream") {
-            assert!(head.contains("x-server-version: 3.7.4\r\n"), "{head}");
+            assert!(head.contains("x-server-version: 3.7.5\r\n"), "{head}");
         }
         if status == 405 {
             assert!(head.contains("allow: get\r\n") || head.contains("allow: post\r\n"), "{head}");

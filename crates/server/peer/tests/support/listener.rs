@@ -97,7 +97,7 @@ async fn serve(
                 let now = telemetry::log::timestamp(std::time::SystemTime::now());
                 page(StatusCode::OK, format!("{{\"OK\":true,\"Now\":\"{now}\"}}\n"))
             } else if path == "/version" {
-                let text = format!(r#"{{"etcdserver":"3.7.4","etcdcluster":"{cluster}.0"}}"#);
+                let text = format!(r#"{{"etcdserver":"3.7.5","etcdcluster":"{cluster}.0"}}"#);
                 page(StatusCode::OK, text)
             } else {
                 page(StatusCode::NOT_FOUND, String::new())

@@ -40,7 +40,7 @@ async fn plain_pages() {
     let harness = Harness::start(config());
     let port = harness.port(0);
     let cases = [
-        ("/version", 200, r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"unknown"}"#),
+        ("/version", 200, r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"unknown"}"#),
         ("/metrics", 200, "up 1\n"),
         ("/debug/vars", 200, "{\n\"a\": 1,\n\"b\": {}\n}\n"),
         ("/", 404, "404 page not found\n"),

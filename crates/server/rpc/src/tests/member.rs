@@ -132,7 +132,7 @@ async fn calls_reach_a_real_member() {
 
     let status: pb::StatusResponse =
         client.unary("/etcdserverpb.Maintenance/Status", &pb::StatusRequest {}).await.message();
-    assert_eq!((status.version.as_str(), status.leader), ("3.7.4", status.header.unwrap().member_id));
+    assert_eq!((status.version.as_str(), status.leader), ("3.7.5", status.header.unwrap().member_id));
     let snapshot = client.unary("/etcdserverpb.Maintenance/Snapshot", &pb::SnapshotRequest {}).await;
     let parts: Vec<_> =
         snapshot.messages.into_iter().map(|m| pb::SnapshotResponse::decode(m).unwrap()).collect();

@@ -34,7 +34,7 @@ async fn members_are_served_only_the_peer_pages() {
     let harness = Harness::start(setup("http://127.0.0.1:0"));
     let port = harness.port(0);
     let (status, head, body) = get(port, "/version").await;
-    let versions = r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"unknown"}"#;
+    let versions = r#"{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"unknown"}"#;
     assert_eq!((status, body.as_str()), (200, versions));
     assert!(!head.contains("access-control"), "{head}");
     let (status, head, body) = get(port, "/members").await;

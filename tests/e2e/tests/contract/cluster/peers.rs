@@ -176,7 +176,7 @@ fn streams_carry_messages_of_the_leader() {
     for kind in ["msgapp", "message"] {
         let (head, mut body) = ghost.open(kind);
         assert!(head.starts_with("http/1.1 200 "), "{head}");
-        assert!(head.contains("x-server-version: 3.7.4\r\n"), "{head}");
+        assert!(head.contains("x-server-version: 3.7.5\r\n"), "{head}");
         assert!(head.contains(&format!("x-etcd-cluster-id: {}\r\n", ghost.cluster)), "{head}");
         // The leader sends missing entries to a follower that answers.
         assert_eq!(ghost.ask("POST", "/raft", &[], &ghost.message().encode_to_vec()).status, 204);

@@ -69,7 +69,7 @@ fn status_of_one_member() {
     put_ok(&client, "k", "v");
     let status = client.ok(StatusRequest {});
     let header = status.header.unwrap();
-    assert_eq!((status.version.as_str(), status.storage_version.as_str()), ("3.7.4", "3.7.0"));
+    assert_eq!((status.version.as_str(), status.storage_version.as_str()), ("3.7.5", "3.7.0"));
     assert_eq!((status.leader, header.revision), (header.member_id, 2));
     assert_eq!(status.raft_term, header.raft_term);
     assert!(status.raft_index >= 4 && status.raft_applied_index == status.raft_index, "{status:?}");
