@@ -139,12 +139,7 @@ fn node(settings: &Settings) -> node::Config {
         unflushed_bytes_max: queue_bytes_max(defaults.unflushed_bytes_max, memory, 4),
         watch_queue_bytes_max: size(queue_bytes_max(defaults.watch_queue_bytes_max as u64, memory, 16)),
         compaction_batch_limit: size(compaction.batch_limit),
-        // With this gate, members compare the hashes of their compactions.
-        compaction_hash_bytes_max: if gates.enabled(Gate::CompactHashCheck) {
-            u64::MAX
-        } else {
-            node::Config::COMPACTION_HASH_BYTES_MAX
-        },
+        compaction_hashes_compared: gates.enabled(Gate::CompactHashCheck),
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {
             config::AutoCompaction::Off => node::AutoCompaction::Off,

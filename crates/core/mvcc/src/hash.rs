@@ -13,7 +13,8 @@ use types::{
 };
 
 use crate::{
-    History, KvHash, MvccError, Pin, Store, index::Changes, read::Search, revision_set::RevisionSet,
+    History, HistoryRow, KvHash, MvccError, Pin, Store, index::Changes, read::Search,
+    revision_set::RevisionSet,
 };
 
 /// The answer to a request for a hash.
@@ -188,6 +189,7 @@ pub struct HashJob {
     view: History,
     result: KvHash,
     excluded: RevisionSet,
+    reads_every_page: bool,
 }
 
 impl std::fmt::Debug for HashJob {
@@ -199,7 +201,13 @@ impl std::fmt::Debug for HashJob {
 impl HashJob {
     pub(crate) fn new(view: History, revision: i64, compacted: i64, excluded: RevisionSet) -> HashJob {
         let hash = crc32c::crc32c(bucket::KEY.as_bytes());
-        HashJob { view, result: KvHash { hash, revision, compacted }, excluded }
+        HashJob { view, result: KvHash { hash, revision, compacted }, excluded, reads_every_page: true }
+    }
+
+    /// Lets the job take the sums of whole leaves from the backend's memory. Its result is the same, but it no longer
+    /// shows that the file is intact.
+    pub fn skip_summed_pages(&mut self) {
+        self.reads_every_page = false;
     }
 
     /// Reads up to `max_rows` rows, and stops early when `max_bytes` are reached. Returns the hash at the
@@ -208,14 +216,30 @@ impl HashJob {
     /// # Errors
     /// Like [`History::next_rows`].
     pub fn step(&mut self, max_rows: usize, max_bytes: usize) -> Result<Option<KvHash>, MvccError> {
-        let rows = self.view.next_rows(max_rows, max_bytes)?;
-        for row in &rows {
-            let tombstone_at_compacted = row.tombstone && row.revision.main == self.result.compacted;
-            if !self.excluded.take_if_contains(row.revision) && !tombstone_at_compacted {
-                self.add(row.revision, row.tombstone, &row.row);
+        let (compacted, mut bytes) = (self.result.compacted, 0);
+        for _ in 0..max_rows.max(1) {
+            let all_count = |first: Revision, end: Revision| {
+                !self.reads_every_page
+                    && !(first.main..=end.main).contains(&compacted)
+                    && self.excluded.first_from(first).is_none_or(|excluded| excluded >= end)
+            };
+            if let Some(sum) = self.view.sum_leaf(all_count)? {
+                self.result.hash = sum.append_to(self.result.hash);
+                bytes += sum.bytes();
+            } else if let Some(HistoryRow { revision, tombstone, row }) = self.view.next_row()? {
+                let tombstone_at_compacted = tombstone && revision.main == compacted;
+                if self.excluded.first_from(revision) != Some(revision) && !tombstone_at_compacted {
+                    self.add(revision, tombstone, &row);
+                }
+                bytes += row.len();
+            } else {
+                return Ok(Some(self.result));
+            }
+            if bytes >= max_bytes {
+                break;
             }
         }
-        Ok(rows.is_empty().then_some(self.result))
+        Ok(None)
     }
 
     /// Runs the job to its end.

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bolt::{Cursor, Snapshot};
+use bolt::{LeafSum, Scan, Snapshot};
 use bytes::Bytes;
 use types::{Revision, bucket};
 
@@ -25,7 +25,7 @@ pub struct HistoryRow {
 pub struct History {
     snapshot: Snapshot,
     /// The position in `snapshot`, just before `next`; `None` before the first slice and after an error.
-    cursor: Option<Cursor>,
+    cursor: Option<Scan>,
     /// Rows that the snapshot may lack, in ascending order. They are read after the snapshot's rows.
     pending: VecDeque<PendingRow>,
     /// The next row has at least this revision.
@@ -117,77 +117,63 @@ impl History {
     /// # Errors
     /// `Corrupt` when a storage key is not a revision, `Backend`.
     pub fn next_rows(&mut self, max_rows: usize, max_bytes: usize) -> Result<Vec<HistoryRow>, MvccError> {
-        let mut slice = Slice { rows: Vec::new(), bytes: 0, max_rows: max_rows.max(1), max_bytes };
-        if !self.snapshot_done {
-            self.read_snapshot(&mut slice)?;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while let Some(row) = self.next_row()? {
+            bytes += row.row.len();
+            rows.push(row);
+            if rows.len() >= max_rows || bytes >= max_bytes {
+                break;
+            }
         }
-        if self.snapshot_done {
-            self.read_pending(&mut slice);
-        }
-        Ok(slice.rows)
+        Ok(rows)
     }
 
-    fn read_snapshot(&mut self, slice: &mut Slice) -> Result<(), MvccError> {
-        let mut cursor = match self.cursor.take() {
-            Some(cursor) => cursor,
+    pub(crate) fn next_row(&mut self) -> Result<Option<HistoryRow>, MvccError> {
+        let stored = self.next_stored().inspect_err(|_| self.cursor = None)?;
+        self.snapshot_done = stored.is_none();
+        // The snapshot may be newer than the pending rows, and have some of them.
+        let row = stored.or_else(|| {
+            let PendingRow { revision, tombstone, row, .. } =
+                std::iter::from_fn(|| self.pending.pop_front()).find(|row| row.revision >= self.next)?;
+            Some(HistoryRow { revision, tombstone, row })
+        });
+        Ok(row.inspect(|row| self.next = after(row.revision)))
+    }
+
+    fn next_stored(&mut self) -> Result<Option<HistoryRow>, MvccError> {
+        let scan = match &mut self.cursor {
+            _ if self.snapshot_done => return Ok(None),
+            Some(scan) => scan,
             None => {
                 let mut cursor = self.snapshot.cursor(bucket::KEY)?;
                 cursor.seek(&self.next.encode())?;
-                cursor
+                self.cursor.insert(Scan::new(cursor))
             }
         };
-        while !slice.is_full() {
-            let Some((key, row)) = cursor.next()? else {
-                self.snapshot_done = true;
-                break;
-            };
-            let Some((revision, tombstone)) = Revision::decode(&key) else {
-                return Err(Corruption::RowKey { after: self.next }.into());
-            };
-            if revision.main > self.to {
-                self.snapshot_done = true;
-                break;
-            }
-            self.next = after(revision);
-            slice.push(HistoryRow { revision, tombstone, row });
-        }
-        self.cursor = Some(cursor);
-        Ok(())
+        let Some((key, row)) = scan.next_entry()? else { return Ok(None) };
+        let (revision, tombstone) = Revision::decode(&key).ok_or(Corruption::RowKey { after: self.next })?;
+        Ok((revision.main <= self.to).then_some(HistoryRow { revision, tombstone, row }))
     }
 
-    /// Reads pending rows. Skips any that were already read from the snapshot, which may be newer than the pending
-    /// list.
-    fn read_pending(&mut self, slice: &mut Slice) {
-        while !slice.is_full()
-            && let Some(PendingRow { revision, tombstone, row, .. }) = self.pending.pop_front()
-        {
-            if revision >= self.next {
-                self.next = after(revision);
-                slice.push(HistoryRow { revision, tombstone, row });
-            }
-        }
+    /// Passes the next rows without reading them, if they are a whole leaf of the backend. `wants` gets the first of
+    /// their revisions, and one after the last.
+    pub(crate) fn sum_leaf(
+        &mut self,
+        wants: impl FnOnce(Revision, Revision) -> bool,
+    ) -> Result<Option<LeafSum>, MvccError> {
+        let Some(scan) = self.cursor.as_mut().filter(|_| !self.snapshot_done) else { return Ok(None) };
+        let mut next = self.next;
+        let sum = scan.sum_leaf(|first, end| {
+            let Some(((first, _), (end, _))) = Revision::decode(first).zip(Revision::decode(end)) else {
+                return false;
+            };
+            next = end;
+            end.main <= self.to && wants(first, end)
+        })?;
+        Ok(sum.inspect(|_| self.next = next))
     }
 }
 
 fn after(revision: Revision) -> Revision {
     Revision { main: revision.main, sub: revision.sub.saturating_add(1) }
-}
-
-/// A slice that is being filled.
-struct Slice {
-    rows: Vec<HistoryRow>,
-    bytes: usize,
-    max_rows: usize,
-    max_bytes: usize,
-}
-
-impl Slice {
-    fn is_full(&self) -> bool {
-        self.rows.len() >= self.max_rows || (self.bytes >= self.max_bytes && !self.rows.is_empty())
-    }
-
-    fn push(&mut self, row: HistoryRow) {
-        self.bytes += row.row.len();
-        self.rows.push(row);
-    }
 }

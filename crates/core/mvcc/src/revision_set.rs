@@ -68,26 +68,21 @@ impl RevisionSet {
         Some(decode(id, code))
     }
 
-    /// Whether `revision` is in the set. Calls must be in ascending order, because lower rows are dropped.
-    pub(crate) fn take_if_contains(&mut self, revision: Revision) -> bool {
-        let (id, code) = encode(revision, false);
-        while let Some(mut entry) = self.chunks.first_entry() {
-            if *entry.key() > id {
-                return false;
-            }
-            if *entry.key() == id {
-                let chunk = entry.get_mut();
-                chunk.sort();
-                while chunk.codes.get(chunk.taken).is_some_and(|taken| *taken < code) {
-                    chunk.taken += 1;
+    /// The lowest row that is not below `revision`. Calls must be in ascending order, because lower rows are dropped.
+    pub(crate) fn first_from(&mut self, revision: Revision) -> Option<Revision> {
+        loop {
+            let mut entry = self.chunks.first_entry()?;
+            let (id, chunk) = (*entry.key(), entry.get_mut());
+            chunk.sort();
+            while let Some(code) = chunk.codes.get(chunk.taken) {
+                let (first, _) = decode(id, *code);
+                if first >= revision {
+                    return Some(first);
                 }
-                if let Some(next) = chunk.codes.get(chunk.taken) {
-                    return next | 1 == code | 1;
-                }
+                chunk.taken += 1;
             }
             entry.remove();
         }
-        false
     }
 }
 
@@ -140,8 +135,8 @@ mod tests {
             for main in rows.iter().map(|(revision, _)| revision.main).collect::<BTreeSet<_>>() {
                 for sub in [0, 1, 2, 3, i64::from(u32::MAX)] {
                     let revision = Revision { main, sub };
-                    let expected = main <= to && rows.iter().any(|row| row.0 == revision);
-                    prop_assert_eq!(low.take_if_contains(revision), expected);
+                    let expected = rows.iter().map(|row| row.0).find(|row| *row >= revision && row.main <= to);
+                    prop_assert_eq!(low.first_from(revision), expected);
                 }
             }
             let drained: Vec<_> = std::iter::from_fn(|| set.pop_first()).collect();

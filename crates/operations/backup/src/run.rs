@@ -315,14 +315,13 @@ pub async fn now(settings: Settings, report: Report) -> Result<Full> {
     in_background("full-backup", move || take_full::take(&settings.client, &target, order, &report)).await
 }
 
-/// Runs long work on a low-priority thread with this name. The process can exit even if the work hangs.
+/// Runs long work on a thread with this name. The process can exit even if the work hangs.
 async fn in_background<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let (ends, ended) = oneshot::channel();
     let body = move || {
-        os::process::lower_thread_priority();
         // The receiver is gone if the backup was stopped.
         let _ = ends.send(work());
     };

@@ -55,8 +55,8 @@ impl Entry {
         types::REVISION_KEY_LEN + usize::from(self.is_tombstone()) + (self.len & !TOMBSTONE) as usize
     }
 
-    /// A CRC is linear, so the row itself is not needed to append it.
-    fn append_to(&self, mut hash: u32) -> u32 {
+    /// Continues a CRC32C with its name and its pair. A CRC is linear, so the row itself is not needed.
+    pub fn append_to(&self, mut hash: u32) -> u32 {
         let mut left = self.bytes();
         while left > 0 {
             let zeros = &vfs::ZEROS[..left.min(vfs::ZEROS.len())];

@@ -108,9 +108,11 @@ pub struct Config {
     pub work_limits: state::Limits,
     /// Rows that a compaction removes in each step.
     pub compaction_batch_limit: usize,
-    /// Up to this size, a database is read for the hash of each compaction, so that `HashKV` at that revision answers as
-    /// in etcd. Reading a larger one would delay writes, and push the rows in use out of the page cache.
+    /// Up to this size of the database, each compaction stores a hash, so that `HashKV` at that revision answers as in
+    /// etcd. The first after a start reads every page, which in a larger one would delay writes, and push the rows in use out of the page cache.
     pub compaction_hash_bytes_max: u64,
+    /// Whether members compare those hashes to find corruption. Each then reads the whole database, whatever its size.
+    pub compaction_hashes_compared: bool,
     /// Pause between two steps of a compaction.
     pub compaction_sleep: Duration,
     /// Automatic compaction.
@@ -203,8 +205,6 @@ const TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(300);
 pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 
 impl Config {
-    /// The default of [`Config::compaction_hash_bytes_max`].
-    pub const COMPACTION_HASH_BYTES_MAX: u64 = 256 << 20;
     /// The default of [`Config::backend_batch_age`]. With the wait for an append and the commit itself, the file is at
     /// most a second old.
     pub const BATCH_AGE: Duration = Duration::from_millis(800);
@@ -255,7 +255,8 @@ impl Config {
             memory: MemoryShares::of(None),
             work_limits: state::Limits::default(),
             compaction_batch_limit: 1_000,
-            compaction_hash_bytes_max: Config::COMPACTION_HASH_BYTES_MAX,
+            compaction_hash_bytes_max: 256 << 20,
+            compaction_hashes_compared: false,
             compaction_sleep: Duration::from_millis(10),
             auto_compaction: AutoCompaction::Off,
             progress_notify_interval: Duration::from_secs(600),

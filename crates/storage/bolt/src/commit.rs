@@ -205,7 +205,9 @@ impl Db {
             side.finish(CommitId { txid: meta.txid, nonce: stamp.nonce });
         }
         for NewPage { run, bytes } in pages {
-            self.store.cache.insert(Arc::new(Page::trusted(run.start, Bytes::from(bytes))));
+            let page = Page::trusted(run.start, Bytes::from(bytes));
+            self.store.leaf_sums.record(&page);
+            self.store.cache.insert(Arc::new(page));
         }
         self.shrink.previous_high_water = self.current.meta().high_water;
         self.current = Snapshot::new(Arc::clone(&self.store), meta);

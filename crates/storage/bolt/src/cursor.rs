@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::{
     error::BoltError,
     format::{BUCKET_ELEMENT_FLAG, TREE_DEPTH_MAX},
+    leaf_sums::{LeafSum, LeafSums},
     page::{Page, part_below},
     snapshot::{BucketRoot, Snapshot},
 };
@@ -35,9 +36,6 @@ pub struct Cursor {
 
 /// After this many consecutive leaves, neighbouring leaves are read together, bypassing the cache.
 const READ_AHEAD_AFTER: u32 = 3;
-/// Maximum number of leaves that are read together. They share a buffer, so holding on to one value keeps all
-/// these leaves in memory.
-pub(crate) const READ_AHEAD_PAGES: usize = 16;
 
 #[derive(Clone, Debug)]
 struct Step {
@@ -247,22 +245,15 @@ impl Cursor {
                 return Ok(page);
             }
         }
-        if self.leaves_in_row >= READ_AHEAD_AFTER {
-            if let Some(page) = self.snapshot.store().cache.find(id) {
-                return Ok(page);
-            }
-            let neighbours = (index..parent.count())
-                .take(READ_AHEAD_PAGES)
-                .zip(id..)
-                .take_while(|(index, neighbour)| parent.child(*index) == *neighbour)
-                .count();
-            let fed = self.snapshot.store().feed.leaves_from(self.path[0].page.id(), id);
-            self.ahead = fed.unwrap_or_else(|| self.snapshot.pages_ahead(id, neighbours as u64));
+        if self.leaves_in_row < READ_AHEAD_AFTER {
+            return self.snapshot.page(id);
         }
-        match self.ahead.pop_front() {
-            Some(page) => Ok(page),
-            None => self.snapshot.page(id),
+        if let Some(page) = self.snapshot.store().cache.find(id) {
+            return Ok(page);
         }
+        let fed = self.snapshot.store().feed.leaves_from(self.path[0].page.id(), id);
+        self.ahead = fed.unwrap_or_else(|| self.snapshot.children_ahead(parent, index));
+        self.ahead.pop_front().map_or_else(|| self.snapshot.page_once(id), Ok)
     }
 
     fn enter_root(&mut self, end: End) -> Result<(), BoltError> {
@@ -301,6 +292,56 @@ impl Cursor {
         }
         path.push(Step::in_leaf(page, end));
         Ok(path)
+    }
+}
+
+/// A cursor that only moves forward, and can therefore pass a leaf without reading it.
+#[derive(Debug)]
+pub struct Scan(Cursor);
+
+impl Scan {
+    /// Continues at the position of `cursor`.
+    pub fn new(cursor: Cursor) -> Scan {
+        Scan(cursor)
+    }
+
+    /// See [`Cursor::next`].
+    ///
+    /// # Errors
+    /// Like [`Cursor::seek`].
+    pub fn next_entry(&mut self) -> Result<Option<(Bytes, Bytes)>, BoltError> {
+        self.0.next()
+    }
+
+    /// At the end of a leaf, passes the next one if `wants` agrees, and returns its sum. `wants` gets the
+    /// leaf's first key, and the key after its last. The leaf is only read if it was neither written nor summed since the file
+    /// was opened. After `None`, the position is unchanged.
+    ///
+    /// # Errors
+    /// Like [`Cursor::seek`].
+    pub fn sum_leaf(
+        &mut self,
+        wants: impl FnOnce(&[u8], &[u8]) -> bool,
+    ) -> Result<Option<LeafSum>, BoltError> {
+        let Cursor { snapshot, path, ahead, leaves_in_row, .. } = &mut self.0;
+        let [.., parent, leaf] = &mut path[..] else { return Ok(None) };
+        let next = parent.index + 1;
+        if leaf.index < leaf.page.count() || next + 1 >= parent.page.count() {
+            return Ok(None);
+        }
+        let (id, sums) = (parent.page.child(next), &snapshot.store().leaf_sums);
+        if !LeafSums::has_room_for(id) || !wants(parent.page.key(next), parent.page.key(next + 1)) {
+            return Ok(None);
+        }
+        if sums.find(id).is_none() {
+            sums.record(&*snapshot.page_once(id)?);
+        }
+        let Some(sum) = sums.find(id) else { return Ok(None) };
+        // The path keeps the earlier leaf, whose end is now the end of this one.
+        parent.index = next;
+        ahead.clear();
+        *leaves_in_row = 0;
+        Ok(Some(sum))
     }
 }
 

@@ -7,7 +7,6 @@ use std::sync::{
 };
 
 use crate::{
-    cursor::READ_AHEAD_PAGES,
     format::{PageId, TREE_DEPTH_MAX},
     page::Page,
     snapshot::{BucketRoot, Snapshot},
@@ -70,11 +69,9 @@ impl Feeder {
         for index in 0..page.count() {
             let id = page.child(index);
             if ahead.is_empty() {
-                let later = (index..page.count()).take(READ_AHEAD_PAGES).zip(id..);
-                let neighbours = later.take_while(|(index, next)| page.child(*index) == *next).count();
-                ahead = self.snapshot.pages_ahead(id, neighbours as u64);
+                ahead = self.snapshot.children_ahead(&page, index);
             }
-            let child = ahead.pop_front().or_else(|| self.snapshot.page_to_replace(id).ok());
+            let child = ahead.pop_front().or_else(|| self.snapshot.page_once(id).ok());
             self.subtree(child.filter(|_| level < TREE_DEPTH_MAX)?, level + 1)?;
         }
         Some(())

@@ -10,7 +10,7 @@
 //!
 //! - `format`, `meta`, `page`: the bytes (docs/format/bolt.md).
 //! - `store`, `cache`, `branches`, `snapshot`, `cursor`: reading. Every page is checked once, when it is read
-//!   from disk.
+//!   from disk. `leaf_sums` lets a hash skip leaves.
 //! - `node`, `tree`: changing. Ascending keys are appended without a search and fill pages completely, which
 //!   makes etcd's `key` bucket about as cheap as a log.
 //! - `settle`, `spill`, `commit`: writing. `space` tracks which pages may be reused, and `shrink` makes the
@@ -42,6 +42,7 @@ mod group;
 mod image;
 mod inspect;
 mod inspect_pages;
+mod leaf_sums;
 mod meta;
 mod node;
 mod open;
@@ -59,7 +60,7 @@ mod walk;
 
 pub use check::sweep::{ByteSink, Layout, SweptEntry, sweep};
 pub use check::{Problem, check, check_file, check_from, check_metas};
-pub use cursor::{Cursor, EntryRef};
+pub use cursor::{Cursor, EntryRef, Scan};
 pub use db::reencrypt::Reencryption;
 pub use db::shrink::Shrink;
 pub use db::{CommitStats, Db, Lock, Options};
@@ -70,6 +71,7 @@ pub use group::{GROUP_KEYS_MAX, Group};
 pub use image::Image;
 pub use inspect::{Bucket, BucketStats, Element, Elements, UnusedPages};
 pub use inspect_pages::{BranchItem, LeafItem, MetaFields, PageKind, Pages, RawPage};
+pub use leaf_sums::LeafSum;
 pub use side::FILE_NAME as SUMS_FILE_NAME;
 pub use snapshot::Snapshot;
 /// A change of one key, for [`Db::apply`].

@@ -220,6 +220,16 @@ impl Page {
         }
     }
 
+    /// The keys and values of a leaf, if they follow each other without gaps, and none is a bucket.
+    pub(crate) fn entry_bytes(&self) -> Option<&[u8]> {
+        let start = element_at(self.count);
+        let follows = |end, index| {
+            let is_next = self.leaf && !self.is_bucket(index) && self.key_range(index).start == end;
+            is_next.then(|| self.value_range(index).end)
+        };
+        Some(&self.bytes[start..(0..self.count).try_fold(start, follows)?])
+    }
+
     /// `pos`, key length and value length (0 in a branch) of element `index`.
     fn lengths(&self, index: usize) -> (u32, u32, u32) {
         let at = element_at(index);
@@ -375,6 +385,14 @@ fn prefix(key: &[u8]) -> u64 {
 
 fn element_at(index: usize) -> usize {
     PAGE_HEADER_LEN + index * ELEMENT_LEN
+}
+
+/// Whether `head`, the first page of a run, begins a leaf whose only entry is the value of `key`.
+pub(crate) fn has_only(head: &[u8], key: &[u8]) -> bool {
+    let PageHeader { flags, count, .. } = PageHeader::read(head);
+    let [entry_flags, pos, key_len] = [0, 4, 8].map(|at| u32_at(head, element_at(0) + at));
+    let found = head.get(element_at(0) + pos as usize..).and_then(|rest| rest.get(..key_len as usize));
+    (flags, count, entry_flags, found) == (LEAF_FLAG, 1, 0, Some(key))
 }
 
 /// The number of pages implied by the element array in `head`, the first page of a run. `None` if the array

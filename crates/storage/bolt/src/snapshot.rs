@@ -17,6 +17,10 @@ use crate::{
     store::Store,
 };
 
+/// Maximum number of leaves that are read together. They share a buffer, so holding on to one value keeps all
+/// these leaves in memory.
+const READ_AHEAD_PAGES: usize = 16;
+
 /// One committed state of the database.
 ///
 /// Cloning is cheap. While any clone exists, no page of this state is reused, so a long-lived snapshot makes
@@ -175,13 +179,17 @@ impl Snapshot {
         self.pinned.store.page(id, self.pinned.meta.high_water)
     }
 
-    /// See [`Store::page_to_replace`].
-    pub(crate) fn page_to_replace(&self, id: PageId) -> Result<Arc<Page>, BoltError> {
-        self.pinned.store.page_to_replace(id, self.pinned.meta.high_water)
+    /// See [`Store::page_once`].
+    pub(crate) fn page_once(&self, id: PageId) -> Result<Arc<Page>, BoltError> {
+        self.pinned.store.page_once(id, self.pinned.meta.high_water)
     }
 
-    /// See [`Store::load_neighbours`]. Reading ahead is skipped for a single page.
-    pub(crate) fn pages_ahead(&self, id: PageId, count: u64) -> VecDeque<Arc<Page>> {
+    /// The children of `parent` from `index` on, as far as they are neighbours in the file; see
+    /// [`Store::load_neighbours`]. Reading ahead is skipped for a single page.
+    pub(crate) fn children_ahead(&self, parent: &Page, index: usize) -> VecDeque<Arc<Page>> {
+        let id = parent.child(index);
+        let later = (index..parent.count()).take(READ_AHEAD_PAGES).zip(id..);
+        let count = later.take_while(|(index, next)| parent.child(*index) == *next).count() as u64;
         if count < 2 {
             return VecDeque::new();
         }

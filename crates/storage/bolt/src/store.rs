@@ -15,7 +15,8 @@ use crate::{
     cache::Cache,
     error::{BoltError, UNAUTHENTIC},
     format::{FIRST_DATA_PAGE, PAGE_HEADER_LEN, PageHeader, PageId, Run, Txid},
-    page::{Page, plausible_pages},
+    leaf_sums::LeafSums,
+    page::{Page, has_only, plausible_pages},
     page_file::PageFile,
     sums::{SumTable, Verdict},
 };
@@ -25,6 +26,7 @@ pub(crate) struct Store {
     pub(crate) file: PageFile,
     pub(crate) page_size: usize,
     pub(crate) cache: Cache,
+    pub(crate) leaf_sums: LeafSums,
     /// `None` without a side directory; then pages are not verified.
     pub(crate) sums: Option<SumTable>,
     /// Whether free pages can be found without reading leaves (see `walk`). Set while the file is opened.
@@ -35,6 +37,16 @@ pub(crate) struct Store {
 
 /// [`PageFile::read_run`], or a function like it.
 type ReadRun = fn(&PageFile, Run, usize) -> io::Result<(Vec<u8>, Vec<u32>)>;
+
+/// The page from which a key is to be deleted.
+pub(crate) enum DeleteFrom {
+    /// A leaf with nothing but that key.
+    Leaf(Run),
+    Page(Arc<Page>),
+}
+
+/// Beyond this many pages, reading the first again costs less than copying the others behind it.
+const JOINED_PAGES_MAX: u64 = 8;
 
 /// The number of snapshots of one state.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +61,7 @@ impl Store {
             file,
             page_size,
             cache: Cache::new(cache_bytes),
+            leaf_sums: LeafSums::default(),
             sums,
             plain: false,
             feed: FeedSlot::default(),
@@ -85,13 +98,31 @@ impl Store {
         Ok(Some(page))
     }
 
-    /// Like [`Store::page`], for a page that the writer is about to replace. It is not added to the cache,
-    /// where it would evict a page that readers use.
-    pub(crate) fn page_to_replace(&self, id: PageId, high_water: PageId) -> Result<Arc<Page>, BoltError> {
+    /// Like [`Store::page`], for a page that a scan passes, or that the writer is about to replace. It is not added to the
+    /// cache, where it would evict a page that readers use.
+    pub(crate) fn page_once(&self, id: PageId, high_water: PageId) -> Result<Arc<Page>, BoltError> {
         match self.cache.find(id) {
             Some(page) => Ok(page),
             None => self.load(id, high_water).map(Arc::new),
         }
+    }
+
+    /// Like [`Store::page_once`], but does not read a large value that is only to be deleted.
+    pub(crate) fn page_to_delete_from(
+        &self,
+        id: PageId,
+        key: &[u8],
+        high_water: PageId,
+    ) -> Result<DeleteFrom, BoltError> {
+        if let Some(page) = self.cache.find(id) {
+            return Ok(DeleteFrom::Page(page));
+        }
+        let head = self.read_verified(Run { start: id, len: 1 }, high_water)?;
+        Ok(if has_only(&head, key) {
+            DeleteFrom::Leaf(Run { start: id, len: self.run_len(id, &head, high_water)? })
+        } else {
+            DeleteFrom::Page(Arc::new(self.load_rest(PageFile::read_run, id, head, high_water)?))
+        })
     }
 
     /// Page `id` from disk, bypassing the cache. Errors like [`Store::page`].
@@ -101,10 +132,22 @@ impl Store {
 
     fn load_by(&self, read: ReadRun, id: PageId, high_water: PageId) -> Result<Page, BoltError> {
         let head = self.verified(read, Run { start: id, len: 1 }, high_water)?;
+        self.load_rest(read, id, head, high_water)
+    }
+
+    /// The second read, because only `head`, the first page, says how many follow.
+    fn load_rest(
+        &self,
+        read: ReadRun,
+        id: PageId,
+        head: Vec<u8>,
+        high_water: PageId,
+    ) -> Result<Page, BoltError> {
         let pages = self.run_len(id, &head, high_water)?;
         let mut bytes = head;
-        if pages > 1 {
-            // Two reads, because the first page contains the length. The second read gets all the rest.
+        if pages > JOINED_PAGES_MAX {
+            bytes = self.verified(read, Run { start: id, len: pages }, high_water)?;
+        } else if pages > 1 {
             let rest = self.verified(read, Run { start: id + 1, len: pages - 1 }, high_water)?;
             bytes.reserve_exact(rest.len());
             bytes.extend_from_slice(&rest);

@@ -8,6 +8,7 @@ use crate::{
     node::{BRANCH_CHILDREN_MIN, Body, Child, Edge, Item, Node, child_index},
     page::Page,
     snapshot::{BucketRoot, Snapshot},
+    store::DeleteFrom,
 };
 
 const TOO_DEEP: BoltError = BoltError::Invalid { what: "tree is too deep" };
@@ -159,7 +160,7 @@ impl Tree {
 /// Converts `child` to a mutable node.
 pub(crate) fn dirty<'a>(child: &'a mut Child, base: &Snapshot) -> Result<&'a mut Node, BoltError> {
     if let Child::Clean(id) = child {
-        let node = Node::from_page(&*base.page_to_replace(*id)?, base.store().page_size);
+        let node = Node::from_page(&*base.page_once(*id)?, base.store().page_size);
         *child = Child::Dirty(Box::new(node));
     }
     match child {
@@ -301,7 +302,14 @@ fn remove_from_child(
     match child {
         Child::Dirty(node) => remove(node, base, key, orphans, level),
         Child::Clean(id) => {
-            let page = base.page_to_replace(*id)?;
+            let page = match base.store().page_to_delete_from(*id, key, base.meta().high_water)? {
+                DeleteFrom::Page(page) => page,
+                DeleteFrom::Leaf(run) => {
+                    let empty = Node { replaces: Some(run), shrunk: true, ..Node::leaf(Vec::new()) };
+                    *child = Child::Dirty(Box::new(empty));
+                    return Ok(Removed::Entry);
+                }
+            };
             if page.is_leaf() && page.search(key).is_err() {
                 return Ok(Removed::Nothing);
             }

@@ -174,6 +174,28 @@ fn each_state_is_read_from_its_own_pages() {
     assert!(sizes[39] < sizes[0] * 10, "pages are not reused: {sizes:?}");
 }
 
+#[test]
+fn a_large_value_is_deleted_without_being_read() {
+    let disk = disk();
+    let mut db = open(&disk, &options(1024, 0, true));
+    let mut model = Model::new();
+    (0..200).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 20_000)));
+    db.commit().unwrap();
+    let (size, reads) = (db.snapshot().size(), disk.read_count());
+    (0..200).for_each(|n| delete(&mut db, &mut model, "key", &appended_key(n)));
+    assert!(disk.read_count() < reads + 300, "{} reads", disk.read_count() - reads);
+    // All its pages become free.
+    for round in 0..3 {
+        put(&mut db, &mut model, "meta", b"round", &[round]);
+        db.commit().unwrap();
+    }
+    (200..390).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 20_000)));
+    db.commit().unwrap();
+    assert!(db.snapshot().size() <= size + (64 << 10));
+    assert_eq!(bolt::check(&db.snapshot()), []);
+    assert_eq!(contents(&db.snapshot()), model);
+}
+
 /// Creating an image must be fast, because it blocks the thread that other requests wait for. Reading its
 /// first bytes must be fast too.
 #[test]

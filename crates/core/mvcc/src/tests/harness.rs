@@ -20,7 +20,7 @@ pub(super) enum TxnOp {
 }
 
 pub(super) struct Harness {
-    disk: SimDisk,
+    pub(super) disk: SimDisk,
     db: Db,
     pub(super) store: Store,
     pub(super) model: Model,
@@ -140,7 +140,8 @@ impl Harness {
     }
 
     pub(super) fn run_job(&mut self) {
-        if let Some(job) = self.job.take() {
+        if let Some(mut job) = self.job.take() {
+            job.skip_summed_pages();
             let hash = job.run().unwrap();
             assert_eq!(Some(&hash.hash), self.hashes.get(&hash.revision), "{hash:?}");
             self.store.compaction_hashed(Some(hash));

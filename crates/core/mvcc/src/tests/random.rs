@@ -227,3 +227,49 @@ fn a_wide_key_space_splits_and_joins_nodes() {
     }
     assert_eq!(harness.store.count(&KeyRange::all(), 0).unwrap(), left);
 }
+
+/// Values of up to a few pages, so that most leaves are summed, rewritten, freed and used again.
+#[test]
+fn the_hash_of_a_compaction_is_right_without_reading_unchanged_leaves() {
+    let mut harness = Harness::new();
+    let mut state = 1_u64;
+    let mut below = |end: u64| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state >> 33) % end
+    };
+    for round in 0..40 {
+        for _ in 0..30 {
+            let key = below(300).to_string();
+            match below(5) {
+                0 => harness.delete(&key),
+                _ => harness.put(&key, &key.repeat(below(1500) as usize)),
+            };
+        }
+        harness.commit();
+        if round % 10 == 9 {
+            harness.crash();
+        }
+        harness.compact(harness.store.revision() - below(20) as i64).unwrap();
+        harness.settle();
+    }
+    let mut reads_for_hash = |skips: bool| {
+        let revision = harness.put("new", "");
+        harness.commit();
+        harness.compact(revision).unwrap();
+        let mut job = loop {
+            if let crate::CompactStep::Hash(job) = harness.store.compact_step(100).unwrap() {
+                break job;
+            }
+        };
+        if skips {
+            job.skip_summed_pages();
+        }
+        let before = harness.disk.read_count();
+        harness.store.compaction_hashed(Some(job.run().unwrap()));
+        let reads = harness.disk.read_count() - before;
+        harness.settle();
+        reads
+    };
+    let (all, few) = (reads_for_hash(false), reads_for_hash(true));
+    assert!(few * 2 < all, "{few} reads against {all}");
+}

@@ -21,8 +21,8 @@ use crate::{
     error::{Error, Result},
 };
 
-/// The database commits after this many bytes of changes.
-const COMMIT_BYTES: usize = 64 << 20;
+/// The database commits after this many bytes of changes. They wait in memory, and a commit needs as much again.
+const COMMIT_BYTES: usize = 8 << 20;
 
 /// The information in deltas other than changes.
 #[derive(Debug, Default)]

@@ -177,6 +177,7 @@ impl Monitor {
             let knows_memory = recalled.is_some();
             let shared = target.clone();
             let look = in_background("backup-look", move || {
+                os::process::lower_thread_priority();
                 // Every process does this, because only the owner of a file can share it.
                 shared.share();
                 let depth = if is_writing { Depth::Needed } else { Depth::Newest };

@@ -318,6 +318,8 @@ impl Shell<'_> {
                 let report = self.report.clone();
                 let link = self.writer.link();
                 let take = move || {
+                    // Nobody waits for this one, unlike for `backup now`.
+                    os::process::lower_thread_priority();
                     let order = take_full::Order { lineage, follows, without_quorum: false, link };
                     let full = take_full::take(&settings.client, &settings.target, order, &report);
                     if full.is_err() {

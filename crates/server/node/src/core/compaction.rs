@@ -190,12 +190,18 @@ impl Compaction {
                 self.defragment_without_compaction(persist, outbox, local.now);
                 Some(local.clock.now() + PINNED_PAUSE)
             }
-            CompactStep::Hash(_) if persist.size().in_use > local.config.compaction_hash_bytes_max => {
+            CompactStep::Hash(_)
+                if !local.config.compaction_hashes_compared
+                    && persist.size().in_use > local.config.compaction_hash_bytes_max =>
+            {
                 self.running.hash = None;
                 state.store_mut().compaction_hashed(None);
                 pause
             }
-            CompactStep::Hash(job) => {
+            CompactStep::Hash(mut job) => {
+                if !local.config.compaction_hashes_compared {
+                    job.skip_summed_pages();
+                }
                 large_reads.send(ReadJob::CompactionHash { job, of: persist.installation.count() });
                 pause
             }
