@@ -85,7 +85,7 @@ fn checks(settings: &Settings) -> Checks {
     Checks {
         initial: gates.enabled(Gate::InitialCorruptCheck),
         periodic: checks.corrupt_check,
-        compaction: Some(checks.compact_hash_check).filter(|_| gates.enabled(Gate::CompactHashCheck)),
+        compaction: gates.enabled(Gate::CompactHashCheck).then_some(checks.compact_hash_check),
     }
 }
 

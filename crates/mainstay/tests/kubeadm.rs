@@ -15,7 +15,7 @@ use std::{
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
 };
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned, crypto::ring};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject};
 use serde_json::Value;
 use starter::Process;
@@ -128,7 +128,7 @@ fn get(pki: &Pki, address: SocketAddr, identity: Option<(String, String)>, path:
     let mut roots = RootCertStore::empty();
     let ca = CertificateDer::from_pem_file(pki.path("ca.crt")).expect("a certificate");
     roots.add(ca).expect("a usable certificate");
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto::tls_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_root_certificates(roots);

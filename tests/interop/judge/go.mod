@@ -1,6 +1,6 @@
 module mainstay.dev/tests/interop/judge
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/google/gnostic-models v0.7.0

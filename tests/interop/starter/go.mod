@@ -1,3 +1,3 @@
 module mainstay.dev/tests/interop/starter
 
-go 1.26.0
+go 1.27.0

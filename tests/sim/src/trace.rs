@@ -44,10 +44,9 @@ impl Trace {
 /// independent words at a time.
 pub(crate) fn digest(bytes: &[u8]) -> u64 {
     let mut lanes = [1, 2, 3, 4].map(|lane| ODD.rotate_left(lane * 13) ^ bytes.len() as u64);
-    let mut blocks = bytes.chunks_exact(32);
-    blocks.by_ref().for_each(|block| mix(&mut lanes, block));
+    let (blocks, rest) = bytes.as_chunks::<32>();
+    blocks.iter().for_each(|block| mix(&mut lanes, block));
     let mut last = [0; 32];
-    let rest = blocks.remainder();
     last[..rest.len()].copy_from_slice(rest);
     mix(&mut lanes, &last);
     let hash = lanes.iter().fold(0u64, |hash, lane| (hash ^ lane).wrapping_mul(ODD).rotate_left(31));
@@ -55,8 +54,8 @@ pub(crate) fn digest(bytes: &[u8]) -> u64 {
 }
 
 fn mix(lanes: &mut [u64; 4], block: &[u8]) {
-    for (lane, word) in lanes.iter_mut().zip(block.chunks_exact(8)) {
-        let word = u64::from_le_bytes(word.try_into().expect("eight bytes"));
+    for (lane, word) in lanes.iter_mut().zip(block.as_chunks().0) {
+        let word = u64::from_le_bytes(*word);
         *lane = (*lane ^ word).wrapping_mul(ODD).rotate_left(31);
     }
 }

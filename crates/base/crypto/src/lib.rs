@@ -16,6 +16,7 @@ pub fn tls_provider() -> CryptoProvider {
 }
 
 fn provider_for(godebug: &str) -> CryptoProvider {
+    #[expect(deprecated, reason = "it lacks a post-quantum key exchange, which is added here")]
     let mut provider = rustls::crypto::ring::default_provider();
     if godebug.rsplit(',').find_map(|setting| setting.strip_prefix("tlsmlkem=")) != Some("0") {
         provider.kx_groups.insert(0, &hybrid::X25519MlKem768);

@@ -11,7 +11,7 @@ use crypto::{
     },
 };
 use pkcs8::{
-    ObjectIdentifier, PrivateKeyInfo, SubjectPublicKeyInfoRef,
+    ObjectIdentifier, PrivateKeyInfoRef, SubjectPublicKeyInfoRef,
     der::{Decode, Encode, SliceReader, asn1::UintRef},
 };
 
@@ -79,7 +79,7 @@ pub struct PublicKey {
 impl PublicKey {
     /// Reads a `SubjectPublicKeyInfo`, a certificate, or an RSA key in PKCS #1.
     pub fn from_der(der: &[u8]) -> Option<PublicKey> {
-        if pkcs1::RsaPublicKey::from_der(der).is_ok() {
+        if pkcs1::RsaPublicKeyRef::from_der(der).is_ok() {
             return Some(PublicKey { key_type: KeyType::Rsa, bytes: der.to_vec() });
         }
         let first = |der| SubjectPublicKeyInfoRef::decode(&mut SliceReader::new(der).ok()?).ok();
@@ -97,7 +97,7 @@ impl PublicKey {
 
     /// An RSA key from its big-endian numbers, which may have leading zeros.
     pub fn from_rsa_numbers(modulus: &[u8], exponent: &[u8]) -> Option<PublicKey> {
-        let key = pkcs1::RsaPublicKey {
+        let key = pkcs1::RsaPublicKeyRef {
             modulus: UintRef::new(modulus).ok()?,
             public_exponent: UintRef::new(exponent).ok()?,
         };
@@ -106,7 +106,7 @@ impl PublicKey {
 
     /// The modulus and the exponent of an RSA key, without leading zeros.
     pub fn rsa_numbers(&self) -> Option<[&[u8]; 2]> {
-        let key = pkcs1::RsaPublicKey::from_der(&self.bytes).ok()?;
+        let key = pkcs1::RsaPublicKeyRef::from_der(&self.bytes).ok()?;
         Some([key.modulus.as_bytes(), key.public_exponent.as_bytes()])
     }
 
@@ -162,8 +162,8 @@ impl PrivateKey {
 
 /// Rewrites an elliptic curve key from PKCS #8 to SEC1, which then names the curve itself.
 pub fn to_sec1(der: &[u8]) -> Option<Vec<u8>> {
-    let info = PrivateKeyInfo::from_der(der).ok().filter(|info| info.algorithm.oid == EC)?;
-    let mut key = sec1::EcPrivateKey::from_der(info.private_key).ok()?;
+    let info = PrivateKeyInfoRef::from_der(der).ok().filter(|info| info.algorithm.oid == EC)?;
+    let mut key = sec1::EcPrivateKey::from_der(info.private_key.as_bytes()).ok()?;
     key.parameters = Some(sec1::EcParameters::NamedCurve(info.algorithm.parameters_oid().ok()?));
     to_der(&key)
 }
@@ -175,8 +175,8 @@ fn to_der(value: &impl Encode) -> Option<Vec<u8>> {
 }
 
 fn on_curve(der: &[u8], public: Option<&PublicKey>) -> Option<Pair> {
-    let wrapped = PrivateKeyInfo::from_der(der).ok().filter(|info| info.algorithm.oid == EC);
-    let key = sec1::EcPrivateKey::from_der(wrapped.map_or(der, |info| info.private_key)).ok()?;
+    let wrapped = PrivateKeyInfoRef::from_der(der).ok().filter(|info| info.algorithm.oid == EC);
+    let key = sec1::EcPrivateKey::from_der(wrapped.map_or(der, |info| info.private_key.as_bytes())).ok()?;
     let point = key.public_key.or(public.map(|public| &public.bytes[..]))?;
     // A point is a format byte and two coordinates. `ring` checks that it matches the secret on that curve.
     let length = point.len() / 2;

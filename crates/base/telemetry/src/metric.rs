@@ -85,7 +85,7 @@ impl Histogram {
         let amount = value.max(0.0) * n as f64;
         let add = |sum| Some((f64::from_bits(sum) + amount).to_bits());
         // `add` never declines.
-        let _ = self.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let _ = self.sum.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Replaces the counts with externally collected values: one count per bucket (including the unbounded last

@@ -6,7 +6,7 @@ use p521::ecdsa::{
     Signature, SigningKey as Secret, VerifyingKey,
     signature::{Signer as _, hazmat::PrehashVerifier},
 };
-use pkcs8::{ObjectIdentifier, PrivateKeyInfo};
+use pkcs8::{ObjectIdentifier, PrivateKeyInfoRef};
 use rustls::{
     Error, SignatureAlgorithm, SignatureScheme,
     sign::{Signer, SigningKey, public_key_to_spki},
@@ -97,8 +97,8 @@ pub(crate) fn signing_key(key: &PrivateKeyDer<'_>) -> Option<Arc<dyn SigningKey>
     let (outer_curve, sec1) = match key {
         PrivateKeyDer::Sec1(key) => (None, key.secret_sec1_der()),
         PrivateKeyDer::Pkcs8(key) => {
-            let info: PrivateKeyInfo<'_> = der::decode(key.secret_pkcs8_der())?;
-            (Some(info.algorithm.parameters_oid().ok()?), info.private_key)
+            let info: PrivateKeyInfoRef<'_> = der::decode(key.secret_pkcs8_der())?;
+            (Some(info.algorithm.parameters_oid().ok()?), info.private_key.as_bytes())
         }
         _ => return None,
     };
@@ -125,7 +125,7 @@ impl SigningKey for Key {
     }
 
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
-        let public = VerifyingKey::from(&*self.secret).to_encoded_point(false);
+        let public = VerifyingKey::from(&*self.secret).to_sec1_point(false);
         Some(public_key_to_spki(&alg_id::ECDSA_P521, public.as_bytes()))
     }
 

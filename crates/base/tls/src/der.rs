@@ -8,9 +8,9 @@ mod revocation_list;
 
 use std::net::IpAddr;
 
-use pkcs1::{RsaPrivateKey, RsaPublicKey, UintRef};
+use pkcs1::{RsaPrivateKeyRef, RsaPublicKeyRef, UintRef};
 use pkcs8::{
-    AlgorithmIdentifierRef, ObjectIdentifier, PrivateKeyInfo,
+    AlgorithmIdentifierRef, ObjectIdentifier, PrivateKeyInfoRef,
     der::{Decode, SliceReader, asn1::BitStringRef},
 };
 use rustls_pki_types::PrivateKeyDer;
@@ -134,14 +134,14 @@ pub fn extension<'a>(certificate: &'a [u8], wanted: &[u8]) -> Option<Option<&'a 
 pub(crate) fn rsa_bits(certificate: &Certificate<'_>) -> Option<usize> {
     decode::<AlgorithmIdentifierRef<'_>>(certificate.public_key).filter(|algorithm| algorithm.oid == RSA)?;
     let key: BitStringRef<'_> = decode(element(certificate.public_key)?.2)?;
-    bits(decode::<RsaPublicKey<'_>>(key.as_bytes()?)?.modulus)
+    bits(decode::<RsaPublicKeyRef<'_>>(key.as_bytes()?)?.modulus)
 }
 
 /// The length of a private RSA key, in bits.
 pub(crate) fn rsa_bits_of_key(key: &PrivateKeyDer<'_>) -> Option<usize> {
-    let info = decode::<PrivateKeyInfo<'_>>(key.secret_der());
-    let pkcs1 = info.map_or(key.secret_der(), |info| info.private_key);
-    bits(decode::<RsaPrivateKey<'_>>(pkcs1)?.modulus)
+    let info = decode::<PrivateKeyInfoRef<'_>>(key.secret_der());
+    let pkcs1 = info.map_or(key.secret_der(), |info| info.private_key.as_bytes());
+    bits(decode::<RsaPrivateKeyRef<'_>>(pkcs1)?.modulus)
 }
 
 fn bits(number: UintRef<'_>) -> Option<usize> {

@@ -256,8 +256,7 @@ impl Link {
     }
 
     fn settings(&mut self, payload: &[u8]) {
-        for setting in payload.chunks_exact(6) {
-            let &[n0, n1, v0, v1, v2, v3] = setting else { continue };
+        for &[n0, n1, v0, v1, v2, v3] in payload.as_chunks::<6>().0 {
             let value = u32::from_be_bytes([v0, v1, v2, v3]);
             match u16::from_be_bytes([n0, n1]) {
                 frame::SET_HEADER_TABLE_SIZE => {

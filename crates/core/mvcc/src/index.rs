@@ -165,7 +165,7 @@ impl KeyIndex {
 
     /// Prefetches the data needed to change `keys` into the CPU cache.
     pub(crate) fn prefetch(&self, keys: &[&[u8]]) {
-        let mut slots: SmallVec<[u32; EXPECTED_KEYS_MAX]> = SmallVec::new();
+        let mut slots: SmallVec<u32, EXPECTED_KEYS_MAX> = SmallVec::new();
         self.tree.prefetch(keys, |head| slots.extend(head.older.inspect(|slot| self.older.prefetch(*slot))));
         slots.into_iter().for_each(|slot| self.older.prefetch_end(slot));
     }

@@ -18,7 +18,7 @@ use crate::{
 pub struct Rows {
     view: View,
     /// Stored inline for a single row, because most reads are of one key.
-    sources: SmallVec<[Source; 1]>,
+    sources: SmallVec<Source, 1>,
     /// See [`Rows::framed_bytes`].
     framed_bytes: u64,
     /// The position after the row that [`Rows::fetch_next_to`] read last, and the revision of that row.
@@ -327,7 +327,7 @@ impl Store {
             // Most reads are of a single row, and need no growable list.
             let source = self.source(row.rev, row.row_len);
             let framed_bytes = source.framed_len();
-            let sources = SmallVec::from_buf([source]);
+            let sources = SmallVec::from([source]);
             return Rows { view: View::Own(self.lend()), sources, framed_bytes, cursor: None };
         }
         let mut detached = self.no_rows();

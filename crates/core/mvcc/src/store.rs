@@ -90,7 +90,7 @@ impl Store {
     /// [`EXPECTED_KEYS_MAX`] count.
     pub fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         if self.index.live() > CACHED_KEYS_MAX {
-            let keys: SmallVec<[&[u8]; EXPECTED_KEYS_MAX]> = keys.take(EXPECTED_KEYS_MAX).collect();
+            let keys: SmallVec<&[u8], EXPECTED_KEYS_MAX> = keys.take(EXPECTED_KEYS_MAX).collect();
             self.index.prefetch(&keys);
         }
     }

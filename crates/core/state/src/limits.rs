@@ -75,7 +75,7 @@ impl Charge {
         let Some(more) = bytes.checked_sub(self.bytes).filter(|more| *more > 0) else { return Ok(()) };
         let max = self.total_max + if bytes <= SMALL_LIST_BYTES { self.total_max / 12 } else { 0 };
         let add = |used: usize| Some(used + more).filter(|used| *used <= max);
-        self.budget.used.fetch_update(Relaxed, Relaxed, add).map_err(|_| Failure::OverBudget)?;
+        self.budget.used.try_update(Relaxed, Relaxed, add).map_err(|_| Failure::OverBudget)?;
         self.bytes = bytes;
         Ok(())
     }

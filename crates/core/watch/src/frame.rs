@@ -195,7 +195,7 @@ pub struct FanOut {
     /// The reply without the id of a watcher.
     shared: Frame,
     /// The stream and the id of each watcher.
-    watchers: SmallVec<[(StreamId, i64); 1]>,
+    watchers: SmallVec<(StreamId, i64), 1>,
 }
 
 impl FanOut {
@@ -220,7 +220,7 @@ impl FanOut {
         self,
         thread_of: impl Fn(StreamId) -> Option<T>,
     ) -> impl Iterator<Item = (T, FanOut)> {
-        let mut parts: SmallVec<[(T, FanOut); 1]> = SmallVec::new();
+        let mut parts: SmallVec<(T, FanOut), 1> = SmallVec::new();
         for (stream, watch_id) in self.watchers {
             let Some(thread) = thread_of(stream) else { continue };
             let at = parts.iter().position(|(known, _)| *known == thread).unwrap_or_else(|| {

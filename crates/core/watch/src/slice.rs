@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use mvcc::{History, HistoryRow, MvccError, Store};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use types::Revision;
 
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
 pub(crate) struct Batch {
     pub(crate) main: i64,
     /// Never empty. Most revisions have one change, which needs no allocation.
-    pub(crate) events: SmallVec<[Event; 1]>,
+    pub(crate) events: SmallVec<Event, 1>,
 }
 
 impl Batch {
@@ -117,7 +117,7 @@ impl HistoryChunk {
             let event = Event::from_history(row).ok_or(HistoryError::Row(revision))?;
             match slice.batches.back_mut() {
                 Some(batch) if batch.main == revision.main => batch.events.push(event),
-                _ => slice.batches.push_back(Batch { main: revision.main, events: smallvec![event] }),
+                _ => slice.batches.push_back(Batch { main: revision.main, events: [event].into() }),
             }
         }
         Ok(HistoryChunk { slice, last_sub: rows.last().map(|row| row.revision.sub), is_large: false })

@@ -3,7 +3,7 @@
 use aes::{
     Aes128, Aes192, Aes256,
     cipher::{
-        BlockCipher, BlockDecryptMut, BlockEncryptMut, KeyInit, KeyIvInit,
+        BlockCipherDecrypt, BlockCipherEncrypt, BlockModeDecrypt, BlockModeEncrypt, KeyInit, KeyIvInit,
         block_padding::Pkcs7,
         consts::{U12, U16},
     },
@@ -13,11 +13,12 @@ use aes_gcm::{
     aead::{Aead, Payload},
 };
 use crypto::rand::{SecureRandom, SystemRandom};
-use crypto_secretbox::XSalsa20Poly1305;
 
 const BLOCK: usize = 16;
 const WRONG_LENGTH: &str = "the key has the wrong length";
 const CUT_OFF: &str = "it is cut off";
+const TOO_LONG: &str = "it is too long";
+const UNAUTHENTIC: &str = "it was encrypted with another key, or was changed or moved";
 
 /// A cipher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,10 +85,10 @@ impl Mode {
             (Mode::Cbc, 16) => cbc::<Aes128>(direction, secret, nonce, text.msg),
             (Mode::Cbc, 24) => cbc::<Aes192>(direction, secret, nonce, text.msg),
             (Mode::Cbc, _) => cbc::<Aes256>(direction, secret, nonce, text.msg),
-            (Mode::Gcm, 16) => aead::<AesGcm<Aes128, U12>>(direction, secret, nonce, text),
-            (Mode::Gcm, 24) => aead::<AesGcm<Aes192, U12>>(direction, secret, nonce, text),
-            (Mode::Gcm, _) => aead::<AesGcm<Aes256, U12>>(direction, secret, nonce, text),
-            (Mode::Secretbox, _) => aead::<XSalsa20Poly1305>(direction, secret, nonce, text.msg.into()),
+            (Mode::Gcm, 16) => gcm::<Aes128>(direction, secret, nonce, text),
+            (Mode::Gcm, 24) => gcm::<Aes192>(direction, secret, nonce, text),
+            (Mode::Gcm, _) => gcm::<Aes256>(direction, secret, nonce, text),
+            (Mode::Secretbox, _) => secretbox(direction, secret, nonce, text.msg),
         }
     }
 }
@@ -98,35 +99,49 @@ enum Direction {
     Decrypt,
 }
 
-fn aead<Cipher: Aead + KeyInit>(
+fn gcm<Aes: BlockCipherEncrypt<BlockSize = U16> + KeyInit>(
     direction: Direction,
     secret: &[u8],
     nonce: &[u8],
     text: Payload<'_, '_>,
 ) -> Result<Vec<u8>, &'static str> {
-    let cipher = Cipher::new_from_slice(secret).map_err(|_| WRONG_LENGTH)?;
+    let cipher = AesGcm::<Aes, U12>::new_from_slice(secret).map_err(|_| WRONG_LENGTH)?;
+    let nonce = nonce.try_into().map_err(|_| CUT_OFF)?;
     match direction {
-        Direction::Encrypt => cipher.encrypt(nonce.into(), text).map_err(|_| "it is too long"),
-        Direction::Decrypt => cipher
-            .decrypt(nonce.into(), text)
-            .map_err(|_| "it was encrypted with another key, or was changed or moved"),
+        Direction::Encrypt => cipher.encrypt(nonce, text).map_err(|_| TOO_LONG),
+        Direction::Decrypt => cipher.decrypt(nonce, text).map_err(|_| UNAUTHENTIC),
+    }
+}
+
+fn secretbox(
+    direction: Direction,
+    secret: &[u8],
+    nonce: &[u8],
+    text: &[u8],
+) -> Result<Vec<u8>, &'static str> {
+    // This library has another version of these traits.
+    use crypto_secretbox::{KeyInit, XSalsa20Poly1305, aead::Aead};
+    let cipher = XSalsa20Poly1305::new_from_slice(secret).map_err(|_| WRONG_LENGTH)?;
+    match direction {
+        Direction::Encrypt => cipher.encrypt(nonce.into(), text).map_err(|_| TOO_LONG),
+        Direction::Decrypt => cipher.decrypt(nonce.into(), text).map_err(|_| UNAUTHENTIC),
     }
 }
 
 /// With PKCS #7 padding.
 fn cbc<Aes>(direction: Direction, secret: &[u8], vector: &[u8], text: &[u8]) -> Result<Vec<u8>, &'static str>
 where
-    Aes: BlockCipher<BlockSize = U16> + BlockEncryptMut + BlockDecryptMut + KeyInit,
+    Aes: BlockCipherEncrypt<BlockSize = U16> + BlockCipherDecrypt + KeyInit,
 {
     match direction {
         Direction::Encrypt => {
             let mode = cbc::Encryptor::<Aes>::new_from_slices(secret, vector).map_err(|_| WRONG_LENGTH)?;
-            Ok(mode.encrypt_padded_vec_mut::<Pkcs7>(text))
+            Ok(mode.encrypt_padded_vec::<Pkcs7>(text))
         }
         Direction::Decrypt if text.is_empty() || !text.len().is_multiple_of(BLOCK) => Err(CUT_OFF),
         Direction::Decrypt => {
             let mode = cbc::Decryptor::<Aes>::new_from_slices(secret, vector).map_err(|_| WRONG_LENGTH)?;
-            mode.decrypt_padded_vec_mut::<Pkcs7>(text).map_err(|_| "it was encrypted with another key")
+            mode.decrypt_padded_vec::<Pkcs7>(text).map_err(|_| "it was encrypted with another key")
         }
     }
 }

@@ -140,18 +140,18 @@ pub fn of_yaml(text: &[u8]) -> usize {
         let before = bytes + copied;
         let mut ended = None;
         match &event {
-            Event::Scalar(scalar, ..) => {
+            Event::Scalar { value: scalar, .. } => {
                 bytes += node(open.len()) + scalar.len();
                 ended = Some((event.anchor_id(), before));
             }
-            Event::SequenceStart(..) | Event::MappingStart(..) if open.len() < DEPTH_MAX => {
-                let is_map = matches!(event, Event::MappingStart(..));
+            Event::SequenceStart { .. } | Event::MappingStart { .. } if open.len() < DEPTH_MAX => {
+                let is_map = matches!(event, Event::MappingStart { .. });
                 bytes += node(open.len()) + if is_map { MAP_BYTES } else { LIST_BYTES };
                 open.push((event.anchor_id(), before));
             }
-            Event::SequenceStart(..) | Event::MappingStart(..) | Event::DocumentEnd => break,
-            Event::SequenceEnd | Event::MappingEnd => ended = open.pop(),
-            Event::Alias(id) => copied += anchors.get(id).copied().unwrap_or(0),
+            Event::SequenceStart { .. } | Event::MappingStart { .. } | Event::DocumentEnd { .. } => break,
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => ended = open.pop(),
+            Event::Alias { anchor_id: id, .. } => copied += anchors.get(id).copied().unwrap_or(0),
             _ => {}
         }
         if let Some((Some(anchor), before)) = ended {

@@ -37,7 +37,7 @@ impl Budget {
     }
 
     fn take(&self, bytes: usize) -> bool {
-        self.free.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(bytes)).is_ok()
+        self.free.try_update(Relaxed, Relaxed, |free| free.checked_sub(bytes)).is_ok()
     }
 
     fn give(&self, bytes: usize) {
@@ -100,7 +100,7 @@ impl Share {
     pub fn overdraw(&self, overdraft: &mut Option<Box<Overdraft>>, bytes: usize) -> bool {
         let missing = bytes.saturating_sub(overdraft.as_ref().map_or(0, |overdraft| overdraft.bytes));
         let free = &self.common.overdraft_free;
-        if free.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(missing)).is_err() {
+        if free.try_update(Relaxed, Relaxed, |free| free.checked_sub(missing)).is_err() {
             return false;
         }
         let empty = || Box::new(Overdraft { common: Arc::clone(&self.common), bytes: 0 });

@@ -126,12 +126,11 @@ mod tests {
     use crate::{Config, Listen, Listener, Routes, Thread, Traffic};
 
     fn client_hello(protocols: &[&str]) -> Vec<u8> {
-        let mut config =
-            rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
-                .with_safe_default_protocol_versions()
-                .unwrap()
-                .with_root_certificates(rustls::RootCertStore::empty())
-                .with_no_client_auth();
+        let mut config = rustls::ClientConfig::builder_with_provider(crypto::tls_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(rustls::RootCertStore::empty())
+            .with_no_client_auth();
         config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
         let mut client =
             rustls::ClientConnection::new(config.into(), "localhost".try_into().unwrap()).unwrap();

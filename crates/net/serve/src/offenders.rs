@@ -107,7 +107,7 @@ impl Offenders {
 
     fn hold(&self) -> Option<HoldSlot> {
         let one_more = |held: usize| (held < HELD_MAX).then_some(held + 1);
-        self.held.fetch_update(Relaxed, Relaxed, one_more).ok()?;
+        self.held.try_update(Relaxed, Relaxed, one_more).ok()?;
         Some(HoldSlot(Arc::clone(&self.held)))
     }
 

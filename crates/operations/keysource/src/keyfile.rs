@@ -27,7 +27,7 @@ pub(crate) fn random() -> io::Result<(Secret, String)> {
 pub(crate) fn line(key: &Secret) -> Zeroizing<Vec<u8>> {
     let digits = key.iter().flat_map(|byte| [byte >> 4, byte & 15]);
     let mut line = Zeroizing::new(Vec::with_capacity(2 * KEY_BYTES + 1));
-    line.extend(digits.map(|digit| b"0123456789abcdef"[usize::from(digit)]).chain([b'\n']));
+    line.extend(digits.map(|digit| b"0123456789abcdef"[usize::from(digit)]).chain(*b"\n"));
     line
 }
 

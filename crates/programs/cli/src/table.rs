@@ -60,8 +60,7 @@ impl Screen {
 pub fn wrap_help(page: &str) -> String {
     let wrap = |line: &str| {
         let (indent, text) = line.split_at(line.len() - line.trim_start().len());
-        Screen { width: Some(80).filter(|_| !line.starts_with("  --")), ..Screen::NONE }.hang(indent, text)
-            + "\n"
+        Screen { width: (!line.starts_with("  --")).then_some(80), ..Screen::NONE }.hang(indent, text) + "\n"
     };
     page.lines().map(wrap).collect()
 }
@@ -220,6 +219,6 @@ mod tests {
         assert_eq!(text, format!("KEY   VALUE\n\x1b[31mdown\x1b[0m  {}\u{2026}\n", "x".repeat(13)));
         // Columns keep their minimum width on very narrow screens.
         let text = write(&["KEY"], &[row(&"x".repeat(100), "")], Screen { width: Some(3), colours: false });
-        assert_eq!(text, format!("KEY\nxx\u{2026}\n"));
+        assert_eq!(text, "KEY\nxx\u{2026}\n");
     }
 }

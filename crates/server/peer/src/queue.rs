@@ -143,7 +143,7 @@ impl Queue {
 fn wake(mut state: MutexGuard<'_, State>) {
     // A stream has a single waker, so this neither allocates nor frees the buffer of `wakers`.
     let last = state.wakers.pop();
-    let others = state.wakers.drain(..).collect::<Vec<_>>();
+    let others = state.wakers.split_off(0);
     drop(state);
     others.into_iter().chain(last).for_each(Waker::wake);
 }

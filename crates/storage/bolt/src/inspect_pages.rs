@@ -238,7 +238,7 @@ impl RawPage {
     /// # Errors
     /// `Corrupt` when they extend beyond the page.
     pub fn free_ids(&self) -> Result<Vec<PageId>, BoltError> {
-        let numbers = self.bytes[PAGE_HEADER_LEN..].chunks_exact(8).map(|bytes| u64_at(bytes, 0));
+        let numbers = self.bytes[PAGE_HEADER_LEN..].as_chunks::<8>().0.iter().map(|bytes| u64_at(bytes, 0));
         let (skip, count) = match self.header.count {
             FREELIST_COUNT_FOLLOWS => (1, numbers.clone().next().unwrap_or(0)),
             count => (0, u64::from(count)),

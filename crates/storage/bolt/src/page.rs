@@ -158,7 +158,9 @@ impl Page {
         let bytes = &self.bytes[..];
         let data_start = element_at(self.count);
         let mut previous: &[u8] = &[];
-        for (index, element) in bytes[PAGE_HEADER_LEN..data_start].chunks_exact(ELEMENT_LEN).enumerate() {
+        for (index, element) in
+            bytes[PAGE_HEADER_LEN..data_start].as_chunks::<ELEMENT_LEN>().0.iter().enumerate()
+        {
             let number = |at| u32_at(element, at);
             let (flags, pos, key_len, value_len) = if self.leaf {
                 (number(0), number(4), number(8), number(12))

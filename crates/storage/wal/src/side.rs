@@ -124,7 +124,9 @@ fn parse(bytes: &[u8], name: SegmentName, wanted: u32) -> Rows {
         match Block::parse(&bytes[at..], name) {
             Some(block) => {
                 if block.binding == wanted {
-                    found.rows.extend(block.rows.chunks_exact(UNIT).filter_map(Row::decode));
+                    found
+                        .rows
+                        .extend(block.rows.as_chunks::<UNIT>().0.iter().filter_map(|row| Row::decode(row)));
                 } else {
                     found.foreign = true;
                 }

@@ -31,13 +31,18 @@ impl Tls {
         roots.add(CertificateDer::from_pem_file(dir.join("ca.pem"))?)?;
         let chain = vec![CertificateDer::from_pem_file(dir.join("cert.pem"))?];
         let key = PrivateKeyDer::from_pem_file(dir.join("key.pem"))?;
-        let verifier = WebPkiClientVerifier::builder(Arc::new(roots.clone())).build()?;
-        let mut server = ServerConfig::builder()
+        let provider = Arc::new(crypto::tls_provider());
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider.clone()).build()?;
+        let mut server = ServerConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()?
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain.clone(), key.clone_key())?;
         server.alpn_protocols = vec![b"h2".to_vec()];
-        let client =
-            ClientConfig::builder().with_root_certificates(roots).with_client_auth_cert(chain, key)?;
+        let client = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_client_auth_cert(chain, key)?;
         Ok(Tls(Arc::new(server).into(), Arc::new(client).into()))
     }
 

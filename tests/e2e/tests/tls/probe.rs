@@ -15,7 +15,7 @@ use rustls::{
         ResolvesClientCert,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     sign::CertifiedKey,
     version::{TLS12, TLS13},
 };
@@ -127,7 +127,7 @@ pub(crate) fn config(
     identity: Option<&Identity>,
     versions: &[&'static SupportedProtocolVersion],
 ) -> ClientConfig {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto::tls_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(versions)
         .unwrap()

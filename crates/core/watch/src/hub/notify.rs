@@ -27,7 +27,7 @@ use crate::{
 pub(super) struct Fresh {
     batches: Vec<Batch>,
     /// For each watched batch, the rows that its changes replaced.
-    replaced: Vec<SmallVec<[Option<RowRef>; 1]>>,
+    replaced: Vec<SmallVec<Option<RowRef>, 1>>,
     /// Watched events by group.
     hits: Vec<Hit>,
     /// Total size of the new rows and the rows that they replaced.
@@ -40,7 +40,7 @@ pub(super) struct Fresh {
 type EventIndex = (u32, u32);
 
 /// Stored inline, because most groups have only a few events at a time.
-type EventIndexes = SmallVec<[EventIndex; 4]>;
+type EventIndexes = SmallVec<EventIndex, 4>;
 
 /// An event for the synced watchers of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -161,7 +161,7 @@ impl Hub {
     ) -> Result<(), MvccError> {
         // Encoded events, keyed by options and first event. The first event differs for watchers with a future start
         // revision.
-        let mut made: SmallVec<[(Options, usize, GroupEvents); 1]> = SmallVec::new();
+        let mut made: SmallVec<(Options, usize, GroupEvents), 1> = SmallVec::new();
         let mut fallen: Vec<(Slot, i64, Wait)> = Vec::new();
         for &slot in &self.registry.index.group(hits[0].group).synced {
             let watcher = &mut self.registry.watchers[slot];

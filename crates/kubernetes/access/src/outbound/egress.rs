@@ -65,7 +65,7 @@ fn proxy_of(variable: &str) -> Result<Route, String> {
     // The value may contain a password, so the error leaves it out.
     let wrong = "must be a URL that begins with http://, https:// or socks5://";
     let any_host = Uri::from_static("https://example.com");
-    let parsed = Matcher::builder().https(variable.trim()).build().intercept(&any_host).ok_or(wrong)?;
+    let parsed = Matcher::builder().https(variable.trim()).build_lossy().intercept(&any_host).ok_or(wrong)?;
     let url = parsed.uri();
     if let (Some("socks5" | "socks5h"), Some(host)) = (url.scheme_str(), url.host()) {
         let proxy = Socket {

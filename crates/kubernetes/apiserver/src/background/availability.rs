@@ -95,7 +95,7 @@ async fn probe(engine: &Engine, remote: &Remote) -> Option<Availability> {
         });
     };
     let is_ours = timeout(ANSWER_TIME, client.is_incompatible(sockets.first()?)).await == Ok(true);
-    remote.log_outcome("a handshake", Some(&why).filter(|_| is_ours));
+    remote.log_outcome("a handshake", is_ours.then_some(&why));
     let message = format!("failing or missing response from {}: {why}", remote.path());
     (!is_ours).then_some(Availability { is_available: false, reason: "FailedDiscoveryCheck", message })
 }

@@ -38,12 +38,12 @@ pub(super) fn build(text: &str, reports_merged: bool) -> Result<Read, String> {
         duplicates: Vec::new(),
         reports_merged,
     };
-    let value = match builder.next()? {
-        Event::StreamEnd => Value::Null,
-        first => builder.value(first, 0)?,
+    let value = match builder.next_if_any()? {
+        None => Value::Null,
+        Some(first) => builder.value(first, 0)?,
     };
     // Reading the end of the document makes the parser detect any text after the value.
-    builder.next()?;
+    builder.next_if_any()?;
     Ok(Read { value, duplicates: builder.duplicates })
 }
 
@@ -65,18 +65,29 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    /// The next event that is a value or an end.
     fn next(&mut self) -> Result<Event<'a>, String> {
+        self.next_if_any()?.ok_or_else(|| self.no_content())
+    }
+
+    fn no_content(&self) -> String {
+        format!("yaml: line {}: did not find expected node content", self.line)
+    }
+
+    /// The next event that is a value or an end.
+    fn next_if_any(&mut self) -> Result<Option<Event<'a>>, String> {
         for event in self.parser.by_ref() {
             let (event, span) =
                 event.map_err(|error| format!("yaml: line {}: {}", error.marker().line(), error.info()))?;
             self.line = span.start.line();
-            let is_end = matches!(event, Event::SequenceEnd | Event::MappingEnd | Event::DocumentEnd);
+            let is_end = matches!(
+                event,
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } | Event::DocumentEnd { .. }
+            );
             if is_end || event.is_node() {
-                return Ok(event);
+                return Ok(Some(event));
             }
         }
-        Ok(Event::StreamEnd)
+        Ok(None)
     }
 
     fn grow(&mut self, by: Size) -> Result<(), String> {
@@ -106,21 +117,21 @@ impl<'a> Builder<'a> {
         let before = self.size;
         self.grow(Size { nodes: 1, bytes: event.scalar().map_or(0, |(text, _)| text.len()) })?;
         let value = match event {
-            Event::Scalar(text, style, _, tag) => {
+            Event::Scalar { value: text, style, tag, .. } => {
                 let tag =
                     tag.as_ref().map(|tag| tag.suffix_in_namespace("tag:yaml.org,2002:").unwrap_or_default());
-                scalars::resolve(&text, style == ScalarStyle::Plain, tag.as_deref())?
+                scalars::resolve(&text, matches!(style, ScalarStyle::Plain { .. }), tag.as_deref())?
             }
-            Event::Alias(id) => self.alias(id, depth)?,
-            Event::SequenceStart(..) | Event::MappingStart(..) if depth >= DEPTH_MAX => {
+            Event::Alias { anchor_id: id, .. } => self.alias(id, depth)?,
+            Event::SequenceStart { .. } | Event::MappingStart { .. } if depth >= DEPTH_MAX => {
                 return Err(format!(
                     "yaml: line {}: a document may have at most {DEPTH_MAX} levels",
                     self.line
                 ));
             }
-            Event::SequenceStart(..) => self.list(depth + 1)?,
-            Event::MappingStart(..) => self.map(depth + 1)?,
-            _ => return Err(format!("yaml: line {}: did not find expected node content", self.line)),
+            Event::SequenceStart { .. } => self.list(depth + 1)?,
+            Event::MappingStart { .. } => self.map(depth + 1)?,
+            _ => return Err(self.no_content()),
         };
         if let Some(anchor) = anchor {
             let size = Size { nodes: self.size.nodes - before.nodes, bytes: self.size.bytes - before.bytes };
@@ -143,7 +154,7 @@ impl<'a> Builder<'a> {
         let mut list = Vec::new();
         loop {
             match self.next()? {
-                Event::SequenceEnd => return Ok(Value::Array(list)),
+                Event::SequenceEnd { .. } => return Ok(Value::Array(list)),
                 event => list.push(self.value(event, depth)?),
             }
         }
@@ -154,8 +165,8 @@ impl<'a> Builder<'a> {
         let mut map: BTreeMap<String, (Value, bool)> = BTreeMap::new();
         loop {
             let key = match self.next()? {
-                Event::MappingEnd => break,
-                event if event.scalar() == Some(("<<", ScalarStyle::Plain)) => None,
+                Event::MappingEnd { .. } => break,
+                event if matches!(event.scalar(), Some(("<<", ScalarStyle::Plain { .. }))) => None,
                 event => Some(self.value(event, depth)?),
             };
             let event = self.next()?;

@@ -38,7 +38,7 @@ fn parse_hex(text: &str) -> Result<Vec<u8>, String> {
     };
     let digits = text.as_bytes().iter().map(digit).collect::<Result<Vec<u8>, String>>()?;
     match digits.len() % 2 {
-        0 => Ok(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect()),
+        0 => Ok(digits.as_chunks::<2>().0.iter().map(|pair| pair[0] << 4 | pair[1]).collect()),
         _ => Err("encoding/hex: odd length hex string".to_owned()),
     }
 }

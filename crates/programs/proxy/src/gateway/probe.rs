@@ -36,7 +36,7 @@ impl Traffic {
     fn is_overdue(&self) -> bool {
         let count = |intervals: u32| (intervals > 0).then(|| intervals.saturating_add(1));
         self.unanswered
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, count)
             .is_ok_and(|n| n > UNANSWERED_MAX)
     }
 }

@@ -52,7 +52,7 @@ impl TestMember {
 
     pub(super) fn start_with(id: u64, cluster: ClusterId, secure: Option<Secure>) -> TestMember {
         static CRYPTO: Once = Once::new();
-        CRYPTO.call_once(|| rustls::crypto::ring::default_provider().install_default().unwrap());
+        CRYPTO.call_once(|| crypto::tls_provider().install_default().unwrap());
         let (socket, address) = bind();
         let scheme = if secure.is_some() { "https" } else { "http" };
         let url = format!("{scheme}://{address}");

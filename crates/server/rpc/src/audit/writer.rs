@@ -95,7 +95,7 @@ fn ends_within_line(file: &File, path: &Path) -> bool {
     else {
         return false;
     };
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     let read = File::open(path).and_then(|file| file.read_exact_at(&mut last, end));
     read.is_ok() && last != *b"\n"
 }

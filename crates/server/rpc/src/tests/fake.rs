@@ -455,7 +455,7 @@ impl Fake {
         if stale {
             self.knobs.stale_logins.fetch_sub(1, SeqCst);
         }
-        let token = Some(format!("{}.9", login.token_prefix)).filter(|_| !login.token_prefix.is_empty());
+        let token = (!login.token_prefix.is_empty()).then(|| format!("{}.9", login.token_prefix));
         let auth_revision = if stale { 10 } else { 9 };
         Ok(Authenticated { header: header().unwrap_or_default(), token, auth_revision, index: 10 })
     }

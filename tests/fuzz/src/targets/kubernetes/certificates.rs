@@ -78,5 +78,5 @@ fn written(kind: &str, subresource: &str, change: impl FnOnce(&mut Value)) {
     let mut old = example.clone();
     change(&mut object);
     old["status"] = Value::Null;
-    write(resource, subresource, object, Some(&old).filter(|_| !subresource.is_empty())).unwrap();
+    write(resource, subresource, object, (!subresource.is_empty()).then_some(&old)).unwrap();
 }

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+// Only a build without this module needs it, which Cargo cannot express.
+use dns_lookup as _;
 use hickory_resolver::{
     TokioResolver, config::ResolverConfig, net::runtime::TokioRuntimeProvider, proto::rr::RData,
 };

@@ -25,7 +25,7 @@ pub(in crate::commands) fn text(summary: &Summary, headline: &str) -> String {
     // The texts are escaped, because they may come from a member.
     let screen = Screen::of_stdout();
     let line = |text: &String| format!("{}\n", screen.hang("  ", &shown(text.as_bytes())));
-    let next = Some(format!("do: {}", summary.next)).filter(|_| !summary.next.is_empty());
+    let next = (!summary.next.is_empty()).then(|| format!("do: {}", summary.next));
     let lines: String = summary.details.iter().chain(&summary.witnesses()).chain(&next).map(line).collect();
     format!("{}\n{lines}", screen.paint(&screen.hang("", &shown(headline.as_bytes())), tone))
 }

@@ -23,7 +23,7 @@ use crate::{
 pub(crate) async fn run(context: Context) -> Done {
     let to = context.arg(0);
     let revision = context.flags.get(flag::REVISION);
-    let wanted = Some(revision).filter(|_| context.flags.changed(flag::REVISION));
+    let wanted = context.flags.changed(flag::REVISION).then_some(revision);
     let path = PathBuf::from(words::to_os(to));
     let exists = || Failed::misused(format!("{to} exists, and was left as it is")).next("another file name");
     let archive = Archive::read(&target(&context)?)?;

@@ -12,7 +12,7 @@ use std::{
 use advice::{advice, mainstay};
 use config::certs_dir::AUTHORITY;
 use pkcs8::{
-    AlgorithmIdentifierRef, ObjectIdentifier, PrivateKeyInfo,
+    AlgorithmIdentifierRef, ObjectIdentifier, PrivateKeyInfoRef,
     der::{Encode, asn1::AnyRef},
 };
 use rcgen::KeyPair;
@@ -346,7 +346,7 @@ fn as_pkcs8(key: &PrivateKeyDer<'_>) -> Option<Vec<u8>> {
         }
         _ => return Some(key.secret_der().to_vec()),
     };
-    let wrapped = PrivateKeyInfo::new(algorithm, key.secret_der());
+    let wrapped = PrivateKeyInfoRef::new(algorithm, key.secret_der().try_into().ok()?);
     let mut bytes = vec![0; wrapped.encoded_len().ok()?.try_into().ok()?];
     wrapped.encode_to_slice(&mut bytes).ok()?;
     Some(bytes)

@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 
 use aes::{
     Aes256,
-    cipher::{BlockEncryptMut, KeyIvInit, block_padding::Pkcs7},
+    cipher::{BlockModeEncrypt, KeyIvInit, block_padding::Pkcs7},
 };
 use crypto::{
     digest, hmac, pbkdf2,
@@ -118,8 +118,7 @@ fn encrypt(
 ) -> der::Result<EncryptedPrivateKeyInfo> {
     let mut secret = [0; 32];
     pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, ITERATIONS, &salt, password.as_bytes(), &mut secret);
-    let text =
-        cbc::Encryptor::<Aes256>::new(&secret.into(), &vector.into()).encrypt_padded_vec_mut::<Pkcs7>(key);
+    let text = cbc::Encryptor::<Aes256>::new(&secret.into(), &vector.into()).encrypt_padded_vec::<Pkcs7>(key);
     let derivation = Pbkdf2Params {
         salt: OctetString::new(salt)?,
         iteration_count: ITERATIONS.get(),

@@ -157,7 +157,7 @@ impl<'a> Kubernetes<'a> {
         let mut states = States::gather(undo.client, self.server, wanted, created).await?;
         if !input.is_of_deletions {
             let revision = changes.as_ref().map_or(input.revision, |changes| changes.revision);
-            states.follow(Some(past).filter(|_| !undo.other_cluster), self.server, revision).await?;
+            states.follow((!undo.other_cluster).then_some(past), self.server, revision).await?;
         }
         let mut objects = Objects {
             states,
