@@ -7,7 +7,7 @@
   /** @typedef {{ title: string, breadcrumbs: string, body: string }} Section */
 
   /** Pages that are generated from the code. Their sections are short, so they would otherwise come first. */
-  const REFERENCES = /^docs\/(commands|commands-etcd|flags|metrics|findings|routes|key-classes|apiserver-(flags|metrics|differences))\.html/;
+  const REFERENCES = /^docs\/(commands|commands-etcd|flags|metrics|findings|routes|apiserver-(flags|metrics|differences))\.html/;
   const REFERENCE_WEIGHT = 0.6;
   /** Pages that use the store's words for a narrower subject, or only define them. */
   const SPECIAL = /^(docs\/(apiserver.*|control-planes|undo-rules|backup-reference|replacing-etcd|glossary)|SECURITY|RELIABILITY)\.html/;

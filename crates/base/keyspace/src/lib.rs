@@ -1,4 +1,4 @@
-//! The classes of keys, and the one table of what may be done with each (docs/key-classes.md).
+//! The classes of keys, and the one table of what may be done with each (docs/backup-reference.md#mainstays-own-keys).
 //!
 //! A key is data, a claim of a living process, or Mainstay's own state, which lives among the users' keys so that it needs
 //! no new kind of log entry. Whatever moves keys through time or between clusters asks [`Class::rules`].

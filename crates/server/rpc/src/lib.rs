@@ -26,7 +26,7 @@
 //! - **JSON**: `rpc` converts a request to a message (`proto::json`) and handles it like any other call; replies
 //!   are converted to JSON piece by piece.
 //! - **lock, election**: `rpc` makes transactions, ranges and a watch on the preceding key, with the caller's
-//!   permissions (`docs/locks.md`).
+//!   permissions (`docs/concepts/leases.md`).
 //! - **traces, slow calls**: `rpc::trail` makes the spans of a call → the bounded queue of `telemetry::span` →
 //!   `traces` sends them in batches. `rpc::slow` logs slow calls when their reply is ready (`docs/logs-and-traces.md`).
 //! - **audit**: every call is an `rpc::call::Call`, including gateway calls and streams. While the audit log is on,

@@ -123,7 +123,8 @@ func TestProduction(t *testing.T) {
 	commands := paths.Replace(strings.Join(blocks(page(t, "production")), "") + later)
 	// The machine gets its new address as a directory of the simulated network.
 	moved := "rm -r 10.0.0.4; mv 10.0.0.3 10.0.0.4\nexport MAINSTAY_ENDPOINTS="
-	machines := paths.Replace(replace(t, strings.Join(blocks(page(t, "machines")), ""), "export MAINSTAY_ENDPOINTS=", moved))
+	_, moving, _ := strings.Cut(page(t, "machines"), movingMachines)
+	machines := paths.Replace(replace(t, strings.Join(blocks(moving), ""), "export MAINSTAY_ENDPOINTS=", moved))
 	machines = replace(t, machines, "mainstay cert revoke db3\n", retired+"mainstay cert revoke db3\n")
 	script := "set -eu\nbackups=" + backups + network + remote + checks + "set -x\n" + commands + refusals + machines + "kill -9 0\n"
 	runToTheEnd(t, command(t, target, t.TempDir(), script))

@@ -53,6 +53,8 @@ trap 'tail -n 5 *.log output.* >&3' EXIT
 // task is a page, with the situation that it starts from.
 type task struct {
 	page, before, after string
+	// until is the heading from which on another test runs the page.
+	until string
 	// edits are pairs of a command of the page and what runs in its place, where @ stands for the command.
 	edits [][2]string
 }
@@ -65,6 +67,9 @@ const (
 	moment     = `"2027-01-04 22:14:22"`
 )
 
+// movingMachines begins the part of the page on machines that TestProduction runs.
+const movingMachines = "## Change a member's IP address"
+
 var tasks = []task{{
 	page:   "operate",
 	before: "all --quota-backend-bytes 8MiB",
@@ -73,11 +78,11 @@ var tasks = []task{{
 		{joinFourth, fourth + "await voters 4"},
 		{"mainstay member remove", "retry removed @"},
 		{"mainstay compact --yes", "given 'stop 1; start 1 --quota-backend-bytes 8MiB; retry healthy mainstay status; fill'; @; given 'mainstay put shop/open yes'"},
-		{"etcdctl --endpoints", "env -u ETCDCTL_ENDPOINTS @"},
 	},
-	after: "lose 1 2 3; mv restored.data m1.data; start 1; kept 10.0.0.1",
+	after: "kept 10.0.0.1",
 }, {
-	page:   "replace-member",
+	page:   "machines",
+	until:  movingMachines,
 	before: "all; lose 3",
 	edits: [][2]string{
 		{"mainstay server FLAGS --replace-lost-member", "start 3 --replace-lost-member; kept 10.0.0.3; await voters 3; lose 3"},
@@ -93,6 +98,7 @@ var tasks = []task{{
 	page: "backup",
 	edits: [][2]string{
 		{"mainstay server FLAGS --backup-to /mnt/backups", "all " + withBackup + "; stored shop/open created; await says 'up to now' mainstay backup show"},
+		{"etcdctl --endpoints", "env -u ETCDCTL_ENDPOINTS @"},
 	},
 }, {
 	page:   "point-in-time-reads",
@@ -101,7 +107,7 @@ var tasks = []task{{
 }, {
 	page: "restore",
 	before: "all " + withBackup + `; lease=$(etcdctl lease grant 600 | cut -d ' ' -f 2); etcdctl put jobs/lock m1 --lease $lease
-mark; etcdctl lease revoke $lease; stored jobs/lock deleted; lose 1 2 3`,
+mark; etcdctl lease revoke $lease; stored jobs/lock deleted; etcdctl snapshot save backup.db; lose 1 2 3`,
 	edits: [][2]string{
 		{joinOthers, "start 1; kept 10.0.0.1; for n in 2 3; do start $n --join 10.0.0.1:2379; done; await voters 3"},
 		{"mainstay status", "retry healthy @"},
@@ -109,7 +115,7 @@ mark; etcdctl lease revoke $lease; stored jobs/lock deleted; lose 1 2 3`,
 		{"mainstay restore --from /mnt/backups --key-file", ": @"},
 		{moment, `"$moment"`},
 	},
-	after: "kept 10.0.0.3",
+	after: "kept 10.0.0.3; lose 1 2 3; mv restored.data m1.data; start 1; kept 10.0.0.1",
 }, {
 	page:   "recover",
 	before: "all " + withBackup + "; stored shop/open created; await says backup/memory/ etcdctl get mainstay/backup/ --prefix --keys-only; lose 3; kept 10.0.0.1; lose 2; stop 1",
@@ -136,8 +142,12 @@ func TestTasks(t *testing.T) {
 			}
 			proveIsolation(t)
 			dir := t.TempDir()
+			text := page(t, task.page)
+			if task.until != "" {
+				text, _, _ = strings.Cut(text, task.until)
+			}
 			// The blocks of numbered steps are indented.
-			script, examples := transcript(strings.ReplaceAll(page(t, task.page), "\n   ", "\n"))
+			script, examples := transcript(strings.ReplaceAll(text, "\n   ", "\n"))
 			if len(examples) == 0 {
 				t.Fatal("there are no examples")
 			}
