@@ -7,7 +7,7 @@
 //! # Paths
 //!
 //! - **an object of Kubernetes**: `apiserver::handler` → `engine::pipeline` → compare-and-put through
-//!   `kube-storage` (`docs/apiserver-internals.md`). Lists and watches come from its watch cache. `background` has the
+//!   `kube-storage` (`crates/kubernetes/README.md`). Lists and watches come from its watch cache. `background` has the
 //!   controllers, such as garbage collection. With `--data-dir`, `mainstay::apiserver` starts a member in its own
 //!   process, and uses it as the store.
 
