@@ -8,6 +8,7 @@ mod pages;
 mod printed;
 mod subject;
 mod tables;
+mod wide;
 
 use std::{
     env, fs,
@@ -30,16 +31,13 @@ const PARTS: [(&str, &str); 16] = [
     (APISERVER, "-mix 1000 -rounds 3"),
     ("full-load", "compare --rounds 3 --requests 60000 --only put-4k,get"),
     ("one-member", "compare --rounds 3 --requests 60000 --only put,latency,update,list"),
-    ("million-keys", "compare --rounds 1 --keys 1000000 --only memory"),
     ("maintenance", "compare --rounds 1 --keys 500000 --only stalls"),
     ("three-members", "compare --rounds 1 --members 3 --requests 30000 --only put,get"),
     ("one-member-tls", "compare --rounds 1 --tls 1 --requests 60000 --only put,steady,get"),
     ("three-members-tls", "compare --rounds 3 --members 3 --tls 1 --requests 30000 --only put,steady"),
-    (
-        "others",
-        "compare --rounds 1 --only serializable,kubernetes,watch-100,watch-1000,watch-keys,leases,catch-up,compactions",
-    ),
+    ("others", "compare --rounds 1 --only serializable,kubernetes,watch-100,leases,compactions"),
     ("threads", "threads"),
+    (wide::PART, ""),
     (KILLS, "-rows kill,kills"),
     (SOAK, "soak"),
 ];
@@ -107,6 +105,8 @@ struct Options {
     binary: Option<PathBuf>,
     commit: Option<String>,
     generator: Option<PathBuf>,
+    /// What `cmd/wide` has already measured.
+    rows: Option<PathBuf>,
     /// One short round, whose figures go to copies of the pages.
     is_smoke_test: bool,
 }
@@ -123,6 +123,7 @@ impl Options {
                 "--binary" => options.binary = Some(file(value()?)?),
                 "--commit" => options.commit = Some(value()?.clone()),
                 "--generator" => options.generator = Some(file(value()?)?),
+                "--rows" => options.rows = Some(file(value()?)?),
                 "--smoke" => options.is_smoke_test = true,
                 "readme" => options.parts.extend(README_PARTS),
                 _ => match known.into_iter().find(|name| name == word) {
@@ -138,6 +139,10 @@ impl Options {
         let is_readme =
             !options.parts.is_empty() && options.parts.iter().all(|part| README_PARTS.contains(part));
         ensure!(is_readme || !options.is_smoke_test, "--smoke is for readme and its parts");
+        ensure!(
+            options.rows.is_none() || options.parts == [wide::PART] && options.binary.is_some(),
+            "--rows is for the part wide alone, and needs the --binary that was measured"
+        );
         Ok(options)
     }
 
@@ -182,7 +187,9 @@ pub(crate) fn run(words: &[String]) -> Result<bool> {
         Some(generator) => Tools::with_generator(&root, generator.clone()),
         None => Tools::build(&root),
     };
-    build_etcd(&root)?;
+    if options.rows.is_none() {
+        build_etcd(&root)?;
+    }
     for (name, words) in PARTS.into_iter().filter(|(name, _)| options.wants(name)) {
         let figures = if let Some(words) = words.strip_prefix("compare ") {
             let words = options.sized(words, "--rounds 1 --secs 1 --requests 1000");
@@ -191,6 +198,9 @@ pub(crate) fn run(words: &[String]) -> Result<bool> {
             fs::read(out.join("bench.json"))?
         } else if name == APISERVER {
             compare_apiservers(&root, &subject.program, &options.sized(words, "-mix 16 -rounds 1"))?
+        } else if name == wide::PART {
+            let rows = options.rows.clone().map_or_else(|| wide::measure(&root, &subject.program), Ok)?;
+            wide::figures(&root, &rows)?
         } else if name == KILLS {
             measure_faults(&root, &pages_root, &subject, options.sized(words, "-kills 2").split(' '))?;
             continue;

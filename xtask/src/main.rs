@@ -53,18 +53,19 @@ usage: cargo xtask instructions [--write]
 
   --write         store them
 
-usage: cargo xtask bench [PART...] [--binary FILE --commit COMMIT] [--generator FILE] [--smoke]
+usage: cargo xtask bench [PART...] [--binary FILE --commit COMMIT] [--generator FILE] [--rows FILE] [--smoke]
 
-  measures us beside etcd 3.7 for 30 to 60 minutes and writes docs/performance.md; the machine should do nothing else.
+  measures us beside etcd 3.7 for 60 to 90 minutes and writes docs/performance.md; the machine should do nothing else.
   With parts of docs/performance/figures.json, such as everyday or soak, only these are measured; readme names those of the README
 
   --binary FILE     measures this binary, which was built from COMMIT, instead of building one
   --generator FILE  the program of tests/bench, instead of building it
+  --rows FILE       for the part wide: stores these rows of the --binary, instead of measuring
   --smoke           tries the tools in one short round, and writes only to copies of the pages
 
 usage: cargo xtask bench NAME [--binary FILE] [--generator FILE] [FLAGS]
 
-  runs a benchmark that only prints its figures, such as compare or recovery: see tests/bench/README.md
+  runs a benchmark that only prints its figures, such as compare or scale: see tests/bench/README.md
 
 usage: cargo xtask bench pages
 

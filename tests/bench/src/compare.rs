@@ -1,6 +1,6 @@
 //! Runs the same loads on two clusters in turn, and compares the results in one table.
 
-mod clusters;
+mod compactions;
 mod everyday;
 mod plot;
 mod quiet;
@@ -29,7 +29,7 @@ pub(crate) struct Plan {
     pub(crate) rounds: usize,
     /// Members per cluster. Requests go to all of them.
     pub(crate) members: usize,
-    /// Number of keys of 512 bytes for measuring memory, restarts and stalls; 0 skips these.
+    /// Number of keys of 512 bytes for measuring stalls; 0 skips that.
     pub(crate) keys: u64,
     /// Whether clients and members authenticate with certificates.
     pub(crate) tls: bool,

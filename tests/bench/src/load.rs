@@ -7,11 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, ensure};
-use prost::Message;
-use proto::etcdserverpb::{
-    AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, AuthenticateRequest,
-};
+use anyhow::{Result, ensure};
 use tokio::task::LocalSet;
 
 use crate::{
@@ -43,12 +39,10 @@ pub(crate) enum Kind {
     Grant,
     /// The mix of a control plane: 56 % reads, 40 % updates, 2.5 % leases, 1.5 % pages of a list.
     Kubernetes,
-    /// A login, always of the same user. The server caches the password after the first one.
-    Login,
 }
 
 impl Kind {
-    const NAMES: [(&'static str, Kind); 10] = [
+    const NAMES: [(&'static str, Kind); 9] = [
         ("put", Kind::Put),
         ("get", Kind::Get),
         ("serializable", Kind::SerializableGet),
@@ -58,7 +52,6 @@ impl Kind {
         ("stream", Kind::StreamedList),
         ("grant", Kind::Grant),
         ("kubernetes", Kind::Kubernetes),
-        ("login", Kind::Login),
     ];
 
     pub(crate) fn from_name(name: &str) -> Option<Kind> {
@@ -227,10 +220,6 @@ pub(crate) async fn drive_while(targets: &[Target], load: Load, busy: &dyn Fn() 
     for target in targets.iter().cycle().take(load.connections) {
         clients.push(target.connect().await?);
     }
-    if load.kind == Kind::Login {
-        let first = clients.first().context("the load has no connections")?;
-        make_user(first).await?;
-    }
     let cpu = process::cpu_secs(std::process::id())?;
     let begun = Instant::now();
     match load.rate {
@@ -320,31 +309,6 @@ const TIMEOUT: Duration = Duration::from_secs(7);
 fn is_given_up(error: &anyhow::Error) -> bool {
     let text = error.to_string();
     ["etcdserver: request timed out", "etcdserver: too many requests"].iter().any(|end| text.ends_with(end))
-}
-
-const USER: &str = "root";
-const PASSWORD: &str = "bench";
-pub(crate) const LOGIN: &str = "/etcdserverpb.Auth/Authenticate";
-
-/// The login request of the load's user.
-pub(crate) fn login() -> Vec<u8> {
-    AuthenticateRequest { name: USER.into(), password: PASSWORD.into() }.encode_to_vec()
-}
-
-/// Creates the load's user, unless it exists from an earlier run.
-async fn make_user(client: &Client) -> Result<()> {
-    if client.call(LOGIN, &login()).await.is_ok() {
-        return Ok(());
-    }
-    let user = AuthUserAddRequest { name: USER.into(), password: PASSWORD.into(), ..Default::default() };
-    let role = AuthRoleAddRequest { name: USER.into() };
-    let grant = AuthUserGrantRoleRequest { user: USER.into(), role: USER.into() };
-    client.call("/etcdserverpb.Auth/UserAdd", &user.encode_to_vec()).await?;
-    client.call("/etcdserverpb.Auth/RoleAdd", &role.encode_to_vec()).await?;
-    client.call("/etcdserverpb.Auth/UserGrantRole", &grant.encode_to_vec()).await?;
-    client.call("/etcdserverpb.Auth/AuthEnable", &AuthEnableRequest {}.encode_to_vec()).await?;
-    client.call(LOGIN, &login()).await?;
-    Ok(())
 }
 
 #[cfg(test)]

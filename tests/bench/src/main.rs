@@ -6,10 +6,7 @@
 //!
 //! `bench threads` shows which threads of a member use CPU time.
 //!
-//! `bench recovery` measures backups, restores and undo.
-//!
-//! `bench ranges`, `bench stream`, `bench slow`, `bench storm`, `bench scale` and `bench soak` test a server under
-//! excessive load. They fail if it exceeds its limits.
+//! `bench slow`, `bench scale` and `bench soak` test a server under excessive load. They fail if it exceeds its limits.
 
 mod alarm;
 mod authority;
@@ -23,14 +20,10 @@ mod large;
 mod load;
 mod maintenance;
 mod process;
-mod ranges;
-mod recovery;
 mod requests;
 mod scale;
 mod slow;
 mod soak;
-mod storm;
-mod stream;
 mod threads;
 
 use std::path::PathBuf;
@@ -50,19 +43,15 @@ const USAGE: &str = "usage:
   bench load ADDRESS[,ADDRESS...] KIND [--connections N] [--in-flight N] [--rate N] [--requests N] [--value BYTES] [--keys N]
   bench compare MAINSTAY ETCD [--requests N] [--secs N] [--rounds N] [--keys N] [--members N] [--tls 1] [--pinned 0] [--only WORK,...] [--clients PROGRAM] [--out DIR]
   bench threads SERVER [--requests N]                    processor time of each thread of a member
-  bench recovery SERVER [--keys N] [--etcdutl PROGRAM]   cost of backups, restores and undo
-  bench ranges SERVER [--clients N] [--mib N]            lists of so many MiB at once
-  bench stream SERVER [--keys N] [--value BYTES] [--rate N]   a streamed list beside writes
   bench slow SERVER [--watchers N] [--connections N] [--rate N] [--value BYTES] [--secs N]
-  bench storm SERVER [--requests N]                      logins beside other requests
   bench followers ADDRESS PREFIX WATCHERS SECS           readers of one cache, for tests/interop/suite/cmd/caches
   bench scale SERVER [--keys N] [--value BYTES] [--rate N]   ten million keys; 60 GB free at TMPDIR
   bench large SERVER [--gb N]                            puts beside a compaction, a backup and a restore; 80 GB free at TMPDIR
   bench soak SERVER [--gb N] [--minutes N] [--compaction-secs N]   the load of 100,000 nodes; 55 GB free at TMPDIR
 KIND: put, get (linearizable), serializable, update (a transaction), list, pages, stream (of all keys), grant (a lease), kubernetes
-(a mix), login (as root; makes the user and enables authentication). With --rate so many a second are asked, and timed from when due.
-WORK: put, put-4k, latency, steady, get, serializable, update, list, kubernetes, watch-100, watch-1000, watch-keys, leases,
-catch-up, compactions, quiet (needs strace); with --keys also memory and stalls; with --clients, --members 3 and --tls 1 also
+(a mix). With --rate so many a second are asked, and timed from when due.
+WORK: put, put-4k, latency, steady, get, serializable, update, list, kubernetes, watch-100, leases,
+compactions, quiet (needs strace); with --keys also stalls; with --clients, --members 3 and --tls 1 also
 everyday-0, -50, -300, cold-50 and cold-300";
 
 fn main() -> Result<()> {
@@ -110,17 +99,6 @@ fn main() -> Result<()> {
             })?;
             compare::run(&plan)
         }
-        ["recovery", server, rest @ ..] => {
-            let mut plan = recovery::Plan::default();
-            let mut rest = rest.to_vec();
-            plan.etcdutl = take(&mut rest, "--etcdutl").map(str::to_owned);
-            options(&rest, |name, value| {
-                ensure!(name == "--keys", "unknown option {name}\n{USAGE}");
-                plan.keys = value;
-                Ok(())
-            })?;
-            recovery::run(server, &plan)
-        }
         ["scale", server, rest @ ..] => {
             let mut plan = scale::Plan::default();
             options(rest, |name, value| {
@@ -150,31 +128,6 @@ fn main() -> Result<()> {
             })?;
             soak::run(server, &plan)
         }
-        ["ranges", server, rest @ ..] => {
-            let mut plan = ranges::Plan::default();
-            options(rest, |name, value| {
-                match name {
-                    "--clients" => plan.clients = value as usize,
-                    "--mib" => plan.mib = value,
-                    _ => bail!("unknown option {name}\n{USAGE}"),
-                }
-                Ok(())
-            })?;
-            ranges::run(server, &plan)
-        }
-        ["stream", server, rest @ ..] => {
-            let mut plan = stream::Plan::default();
-            options(rest, |name, value| {
-                match name {
-                    "--keys" => plan.keys = value,
-                    "--value" => plan.value_bytes = value as usize,
-                    "--rate" => plan.rate = value,
-                    _ => bail!("unknown option {name}\n{USAGE}"),
-                }
-                Ok(())
-            })?;
-            stream::run(server, &plan)
-        }
         ["slow", server, rest @ ..] => {
             let mut plan = slow::Plan::default();
             options(rest, |name, value| {
@@ -191,7 +144,6 @@ fn main() -> Result<()> {
             slow::run(server, &plan)
         }
         ["threads", server, rest @ ..] => threads::run(server, requests(rest, 200_000)?),
-        ["storm", server, rest @ ..] => storm::run(server, requests(rest, 20_000)?),
         ["followers", address, prefix, watchers, seconds] => {
             followers::run(address, prefix, watchers.parse()?, seconds.parse()?)
         }

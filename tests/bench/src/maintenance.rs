@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use prost::Message;
 use proto::etcdserverpb::{
     CompactionRequest, DefragmentRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
-    LeaseLeasesResponse, RangeRequest, RangeResponse, SnapshotRequest, StatusRequest, StatusResponse,
+    LeaseLeasesResponse, RangeRequest, RangeResponse, SnapshotRequest,
 };
 
 use crate::{
@@ -31,14 +31,6 @@ pub(crate) async fn defragment(target: &Target) -> Result<()> {
     let path = "/etcdserverpb.Maintenance/Defragment";
     client.call(path, &DefragmentRequest {}.encode_to_vec()).await?;
     Ok(())
-}
-
-/// The status of a member. This needs no leader.
-pub(crate) async fn status(target: &Target) -> Result<StatusResponse> {
-    let client = target.connect().await?;
-    let path = "/etcdserverpb.Maintenance/Status";
-    let reply = client.call(path, &StatusRequest {}.encode_to_vec()).await?;
-    Ok(StatusResponse::decode(message(reply)?)?)
 }
 
 /// Streams a whole snapshot, and passes each reply to `save`.

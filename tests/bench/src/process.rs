@@ -105,26 +105,15 @@ impl Cluster {
     pub(crate) fn restart(&mut self) -> Result<()> {
         self.end()?;
         let begun = Instant::now();
-        (0..self.members.len()).try_for_each(|number| self.start_one(number))?;
+        for member in &mut self.members {
+            member.process = spawn(&member.words)?;
+        }
         self.wait_healthy(begun)
     }
 
     fn wait_healthy(&mut self, begun: Instant) -> Result<()> {
         self.members.iter_mut().try_for_each(Member::wait_healthy)?;
         self.start_secs = begun.elapsed().as_secs_f64();
-        Ok(())
-    }
-
-    /// Stops one member and waits until it has exited.
-    pub(crate) fn stop_one(&mut self, number: usize) -> Result<()> {
-        self.members[number].ask_to_stop()?;
-        self.members[number].wait()
-    }
-
-    /// Starts a stopped member again, without waiting.
-    pub(crate) fn start_one(&mut self, number: usize) -> Result<()> {
-        let member = &mut self.members[number];
-        member.process = spawn(&member.words)?;
         Ok(())
     }
 
@@ -157,11 +146,6 @@ impl Cluster {
     /// Resident memory of all members, in bytes.
     pub(crate) fn resident_bytes(&self) -> Result<u64> {
         self.memory(Memory::Resident)
-    }
-
-    /// The part of the resident memory that does not belong to files.
-    pub(crate) fn anonymous_bytes(&self) -> Result<u64> {
-        self.memory(Memory::Anonymous)
     }
 
     /// Number of bytes that the disk of the members' directories has written so far, for all processes; 0

@@ -15,7 +15,7 @@ use proto::etcdserverpb::{
 use self::page::Page;
 use crate::{
     client::{Client, PREFIX},
-    load::{Kind, LOGIN, Load, Progress, login},
+    load::{Kind, Load, Progress},
 };
 
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -95,7 +95,6 @@ impl Worker {
                     self.client.count(RANGE, &page.encode_to_vec()).await?;
                 }
             },
-            Kind::Login => drop(self.client.call(LOGIN, &login()).await?),
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::{headline, tables};
+use super::{headline, tables, wide};
 use crate::report;
 
 const FIGURES: &str = "docs/performance/figures.json";
@@ -28,6 +28,7 @@ fn blocks(root: &Path) -> Result<Vec<(&'static str, &'static str, String)>> {
     blocks.extend(tables::all(&figures).map(|(name, table)| {
         (if name == tables::COMPARISON { PERFORMANCE } else { BENCHMARKS }, name, table)
     }));
+    blocks.extend(figures.get(wide::PART).map(|part| (PERFORMANCE, wide::PART, wide::tables(part))));
     Ok(blocks)
 }
 

@@ -17,21 +17,15 @@ enum Program {
     Member,
     Comparison,
     ApiServers,
-    Scaling,
     Caches,
 }
 
-const BENCHMARKS: [(&str, Program); 11] = [
+const BENCHMARKS: [(&str, Program); 6] = [
     ("compare", Program::Comparison),
-    ("recovery", Program::Member),
     ("scale", Program::Member),
     ("large", Program::Member),
-    ("ranges", Program::Member),
-    ("stream", Program::Member),
     ("slow", Program::Member),
-    ("storm", Program::Member),
     ("apiserver-load", Program::ApiServers),
-    ("apiserver-scaling", Program::Scaling),
     ("caches", Program::Caches),
 ];
 
@@ -88,7 +82,6 @@ impl<'a> Benchmark<'a> {
                 build_etcd(root)?;
                 done(&mut apiservers(root, &binary()?, flags.iter().copied())?)
             }
-            Program::Scaling => done(go_run(root, "./cmd/scaling").args(flags).arg(binary()?)),
             Program::Caches => done(go_run(root, "./cmd/caches").args(flags).arg(generator()?)),
         }
     }

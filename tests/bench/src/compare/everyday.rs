@@ -9,11 +9,12 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::works::{Bench, Figure, MIB, figure};
+use super::works::{Bench, Figure, figure};
 use crate::threads;
 
 /// The duration of the measurement, as a multiple of the minimum duration of a saturating load.
 const LENGTH: u32 = 5;
+const MIB: f64 = (1 << 20) as f64;
 
 /// Measures a load of `rate` updates per second; with 0, the clients only watch.
 pub(super) fn run(bench: &Bench<'_>, rate: u32) -> Result<Vec<Figure>> {

@@ -4,7 +4,7 @@ use std::{cell::Cell, fs, path::Path, time::Instant};
 
 use anyhow::{Context, Result};
 
-use super::{Plan, clusters, everyday, quiet};
+use super::{Plan, compactions, everyday, quiet};
 use crate::{
     authority::Authority,
     disk,
@@ -85,33 +85,14 @@ pub(crate) const WORKS: &[Work] = &[
         needs: Needs::Nothing,
         run: kubernetes,
     },
-    Work {
-        name: "watch-100",
-        what: "100 watchers of one key",
-        needs: Needs::Nothing,
-        run: |bench| one_key(bench, 100),
-    },
-    Work {
-        name: "watch-1000",
-        what: "1,000 watchers of one key",
-        needs: Needs::Nothing,
-        run: |bench| one_key(bench, 1_000),
-    },
-    Work { name: "watch-keys", what: "10,000 watchers of 10,000 keys", needs: Needs::Nothing, run: own_keys },
+    Work { name: "watch-100", what: "100 watchers of one key", needs: Needs::Nothing, run: watch },
     Work { name: "leases", what: "leases", needs: Needs::Nothing, run: leases },
-    Work {
-        name: "catch-up",
-        what: "a third member comes back",
-        needs: Needs::Nothing,
-        run: clusters::catch_up,
-    },
     Work {
         name: "compactions",
         what: "puts during repeated compactions",
         needs: Needs::Nothing,
-        run: clusters::compactions,
+        run: compactions::run,
     },
-    Work { name: "memory", what: "memory and restart", needs: Needs::Keys, run: memory },
     Work { name: "stalls", what: "puts beside maintenance", needs: Needs::Keys, run: stalls },
     Work {
         name: "everyday-0",
@@ -148,14 +129,9 @@ pub(crate) const WORKS: &[Work] = &[
 
 impl Bench<'_> {
     pub(super) fn start(&self) -> Result<Cluster> {
-        self.start_with(self.dir, self.plan.members, &[])
-    }
-
-    /// Starts a cluster with the given directory, number of members and additional flags.
-    pub(super) fn start_with(&self, dir: &Path, members: usize, flags: &[&str]) -> Result<Cluster> {
+        let Bench { plan, command, dir, authority, core, .. } = *self;
         fs::create_dir_all(dir)?;
-        let Bench { command, authority, core, .. } = *self;
-        Cluster::set_up(&Setup { command, dir, members, authority, core, flags })
+        Cluster::set_up(&Setup { command, dir, members: plan.members, authority, core, flags: &[] })
     }
 
     fn etcd_rate(&self) -> Result<f64> {
@@ -309,39 +285,23 @@ fn kubernetes(bench: &Bench<'_>) -> Result<Vec<Figure>> {
 }
 
 /// All watchers watch the same key.
-fn one_key(bench: &Bench<'_>, watchers: u64) -> Result<Vec<Figure>> {
-    let watched: Vec<Watched> = (0..watchers).map(|_| Watched::key(key(0))).collect();
-    let puts = (bench.requests(1) * 10 / watchers).max(100);
-    watch(
-        bench,
-        &watched,
-        Load { requests: puts, keys: 1, connections: 10, ..Load::new(Kind::Put) },
-        watchers,
-    )
-}
-
-/// Each watcher watches a different key.
-fn own_keys(bench: &Bench<'_>) -> Result<Vec<Figure>> {
-    const KEYS: u64 = 10_000;
-    let watched: Vec<Watched> = (0..KEYS).map(|n| Watched::key(key(n))).collect();
-    watch(bench, &watched, Load { requests: bench.requests(1), keys: KEYS, ..Load::new(Kind::Put) }, 1)
-}
-
-/// Measures puts whose events are sent to this many watchers.
-fn watch(bench: &Bench<'_>, watched: &[Watched], load: Load, hearers: u64) -> Result<Vec<Figure>> {
+fn watch(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     const CONNECTIONS: usize = 10;
+    const WATCHERS: u64 = 100;
+    let watched: Vec<Watched> = (0..WATCHERS).map(|_| Watched::key(key(0))).collect();
     let cluster = bench.start()?;
-    let load = Load { at_least: bench.plan.at_least, ..load };
+    let (requests, at_least) = (bench.requests(10).max(100), bench.plan.at_least);
+    let load = Load { requests, at_least, keys: 1, connections: 10, ..Load::new(Kind::Put) };
     let (outcome, cpu, seconds) = load::blocking(async {
-        let crowd = Crowd::open(&cluster.targets, CONNECTIONS, watched).await?;
+        let crowd = Crowd::open(&cluster.targets, CONNECTIONS, &watched).await?;
         let before = cluster.cpu_secs()?;
         let begun = Instant::now();
         let outcome = load::drive(&cluster.targets, load).await?;
-        crowd.arrived.wait_for(outcome.requests * hearers).await;
+        crowd.arrived.wait_for(outcome.requests * WATCHERS).await;
         anyhow::Ok((outcome, cluster.cpu_secs()? - before, begun.elapsed().as_secs_f64()))
     })?;
     cluster.stop()?;
-    let events = outcome.requests * hearers;
+    let events = outcome.requests * WATCHERS;
     Ok(vec![
         figure("watched puts/s", outcome.rate()),
         figure("events/s", events as f64 / seconds),
@@ -361,26 +321,6 @@ fn leases(bench: &Bench<'_>) -> Result<Vec<Figure>> {
     let leases = load::blocking(maintenance::renew_all(&cluster.targets[0], IN_FLIGHT))?;
     figures.push(figure("renewals/s", leases as f64 / begun.elapsed().as_secs_f64()));
     figures.push(figure("CPU per renewal, µs", (cluster.cpu_secs()? - before) * 1e6 / leases as f64));
-    cluster.stop()?;
-    Ok(figures)
-}
-
-pub(super) const MIB: f64 = (1 << 20) as f64;
-
-fn memory(bench: &Bench<'_>) -> Result<Vec<Figure>> {
-    let mut cluster = bench.start()?;
-    let fill = Load { requests: bench.plan.keys, value_bytes: 512, keys: 0, ..Load::new(Kind::Put) };
-    let before = cluster.cpu_secs()?;
-    let filled = load::run(&cluster.targets, &fill)?;
-    let mut figures = vec![
-        figure("new keys/s", filled.rate()),
-        figure("CPU per new key, µs", (cluster.cpu_secs()? - before) * 1e6 / filled.requests as f64),
-        figure("resident after loading, MiB", cluster.resident_bytes()? as f64 / MIB),
-        figure("of it no file's, MiB", cluster.anonymous_bytes()? as f64 / MIB),
-    ];
-    cluster.restart()?;
-    figures.push(figure("restart to healthy, s", cluster.start_secs));
-    figures.push(figure("resident after restart, MiB", cluster.resident_bytes()? as f64 / MIB));
     cluster.stop()?;
     Ok(figures)
 }

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-var mix = flag.Int("mix", 0, "measure a mix of requests instead: how many of each kind")
+var mix = flag.Int("mix", 0, "measure a mix of requests: how many of each kind")
 
 const (
 	// mixClients is the number of clients of the mix. Each has its own connection.
@@ -68,7 +68,7 @@ func mixRows() []row {
 // measureMix measures the CPU time of API server and store for the requests of a user under RBAC.
 func measureMix(system system, dir string) (figures, error) {
 	system.access = usualAccess
-	r, err := system.start(dir, false)
+	r, err := system.start(dir)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	nodes     = flag.Int("nodes", 0, "measure a cluster of this many fake nodes instead, with 30 pods on each")
+	nodes     = flag.Int("nodes", 0, "measure a cluster of this many fake nodes, with 30 pods on each")
 	scheduler = flag.String("scheduler", "../kubeadm/packages/conda/bin/kube-scheduler", "the scheduler for -nodes")
 	churn     = flag.Int("churn", 10, "pods that are replaced each second, with -nodes")
 	period    = flag.Duration("period", time.Minute, "how long the cluster is measured, before and after a restart")
@@ -33,16 +33,16 @@ var clusterRows = []row{
 	{name: "steady: CPU, % of a processor", ahead: 4},
 	{name: "steady: memory, MB", ahead: 5},
 	{name: "steady: writes a second"},
-	{name: "steady: p99 of writes, ms", limits: [2]float64{1000}},
-	{name: "steady: p99 of gets, ms", limits: [2]float64{1000}},
-	{name: "steady: failed calls, %", limits: [2]float64{0.1}},
-	{name: "steady: p99 from a pod's creation until it runs, ms", limits: [2]float64{5000}},
+	{name: "steady: p99 of writes, ms", limit: 1000},
+	{name: "steady: p99 of gets, ms", limit: 1000},
+	{name: "steady: failed calls, %", limit: 0.1},
+	{name: "steady: p99 from a pod's creation until it runs, ms", limit: 5000},
 	{name: "restart: from the kill until ready, s"},
 	{name: "restart: memory, MB"},
-	{name: "restart: p99 of writes, ms", limits: [2]float64{1000}},
-	{name: "restart: p99 of gets, ms", limits: [2]float64{1000}},
+	{name: "restart: p99 of writes, ms", limit: 1000},
+	{name: "restart: p99 of gets, ms", limit: 1000},
 	{name: "restart: p99 of both with the handshake, ms"},
-	{name: "restart: failed calls, %", limits: [2]float64{0.1}},
+	{name: "restart: failed calls, %", limit: 0.1},
 	{name: "restart: watches that resume"},
 	{name: "restart: lists"},
 	{name: "restart: pods that do not run at the end"},
@@ -64,7 +64,7 @@ func measureCluster(s system, dir string) (figures, error) {
 	s.access = []string{"--client-ca-file=" + authorityFile, "--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction"}
 	// The nodes stand for other machines, so they get CPU priority over the servers.
 	s.niceness = 5
-	r, err := s.start(dir, false)
+	r, err := s.start(dir)
 	if err != nil {
 		return nil, err
 	}

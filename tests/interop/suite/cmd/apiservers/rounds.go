@@ -23,7 +23,7 @@ func printRounds(systems []system, rows []row, measure func(system) (figures, er
 	}
 	var all [2][]figures
 	for range *rounds {
-		for side, system := range systems[len(systems)-2:] {
+		for side, system := range systems {
 			took, err := measure(system)
 			if err != nil {
 				return err

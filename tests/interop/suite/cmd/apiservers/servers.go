@@ -25,9 +25,9 @@ const (
 
 var usualAccess = []string{"--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount"}
 
-// system is either one program with a built-in store, or an API server with a separate store.
+// system is an API server with its store.
 type system struct {
-	name, alone, api, store string
+	name, api, store string
 	// access has the flags of authorization and admission.
 	access []string
 	isReal bool
@@ -42,13 +42,10 @@ type running struct {
 	// last is the command line of the newest process.
 	last     []string
 	niceness int
-	// ready is the duration of the start.
-	ready time.Duration
 }
 
-// start starts the system with empty directories. If quick is set, the store does not sync its
-// files.
-func (s system) start(parent string, quick bool) (*running, error) {
+// start starts the system with empty directories.
+func (s system) start(parent string) (*running, error) {
 	dir, err := os.MkdirTemp(parent, "run")
 	if err != nil {
 		return nil, err
@@ -70,29 +67,23 @@ func (s system) start(parent string, quick bool) (*running, error) {
 		fmt.Sprint("--secure-port=", port[0]), "--bind-address=127.0.0.1", "--token-auth-file=" + tokens,
 		"--service-cluster-ip-range=10.0.0.0/24",
 	}, s.access...)
-	begun := time.Now()
-	if s.alone != "" {
-		err = r.run(s.alone, append([]string{"apiserver", "--data-dir=" + filepath.Join(dir, "data")}, common...)...)
-	} else {
-		store, peer := fmt.Sprint("http://127.0.0.1:", port[1]), fmt.Sprint("http://127.0.0.1:", port[2])
-		err = r.run(s.store, "--data-dir="+filepath.Join(dir, "data"), "--listen-client-urls="+store, "--advertise-client-urls="+store,
-			"--listen-peer-urls="+peer, "--quota-backend-bytes=8589934592", fmt.Sprintf("--unsafe-no-fsync=%v", quick))
-		if err == nil {
-			err = r.wait(store + "/health")
-		}
-		if err == nil {
-			// These are the flags that envtest passes.
-			err = r.run(s.api, append([]string{
-				"--etcd-servers=" + store, "--cert-dir=" + dir, "--allow-privileged=true", "--service-account-issuer=" + r.url + "/",
-				"--service-account-key-file=" + filepath.Join(dir, "apiserver.crt"),
-				"--service-account-signing-key-file=" + filepath.Join(dir, "apiserver.key"),
-			}, common...)...)
-		}
+	store, peer := fmt.Sprint("http://127.0.0.1:", port[1]), fmt.Sprint("http://127.0.0.1:", port[2])
+	err = r.run(s.store, "--data-dir="+filepath.Join(dir, "data"), "--listen-client-urls="+store, "--advertise-client-urls="+store,
+		"--listen-peer-urls="+peer, "--quota-backend-bytes=8589934592")
+	if err == nil {
+		err = r.wait(store + "/health")
+	}
+	if err == nil {
+		// These are the flags that envtest passes.
+		err = r.run(s.api, append([]string{
+			"--etcd-servers=" + store, "--cert-dir=" + dir, "--allow-privileged=true", "--service-account-issuer=" + r.url + "/",
+			"--service-account-key-file=" + filepath.Join(dir, "apiserver.crt"),
+			"--service-account-signing-key-file=" + filepath.Join(dir, "apiserver.key"),
+		}, common...)...)
 	}
 	if err == nil {
 		err = r.wait(r.url + "/healthz")
 	}
-	r.ready = time.Since(begun)
 	if err != nil {
 		r.stop()
 		return nil, err
