@@ -13,8 +13,7 @@
 //! - an intermediate certificate of X.509 version 1;
 //! - below the trusted certificate: a start before 1970, a path length above 255, an empty list
 //!   of purposes, or a critical policy extension;
-//! - name constraints that apply to malformed host names, to IPv4-mapped addresses, or to names other than hosts
-//!   and addresses.
+//! - name constraints that apply to malformed host names, or to names other than hosts and addresses.
 //!
 //! The search ends at the first valid path. Go searches for all paths, and refuses a chain that has too many.
 //!
@@ -223,17 +222,10 @@ fn check_trusted(end: &EndEntityCert<'_>, now: UnixTime, purpose: Purpose) -> Re
 
 /// Refuses names that cannot be compared with the name constraints above them. `chain` begins with the leaf.
 fn check_constrained_names(chain: &[Certificate<'_>], root: &Certificate<'_>) -> Result<(), rustls::Error> {
-    let below = |constrains: fn(&Certificate<'_>) -> bool| {
-        let top = if constrains(root) { Some(chain.len()) } else { chain.iter().rposition(constrains) };
-        chain[..top.unwrap_or(0)].iter()
-    };
-    if !below(|ca| ca.extension(der::NAME_CONSTRAINTS).is_some()).all(syntax::has_comparable_names) {
+    let constrains = |ca: &Certificate<'_>| ca.extension(der::NAME_CONSTRAINTS).is_some();
+    let top = if constrains(root) { Some(chain.len()) } else { chain.iter().rposition(constrains) };
+    if !chain[..top.unwrap_or(0)].iter().all(syntax::has_comparable_names) {
         return Err(refusal("a CA in its chain has name constraints, and a name they apply to is malformed"));
-    }
-    if below(syntax::constrains_addresses).any(syntax::has_mapped_address) {
-        return Err(refusal(
-            "a CA in its chain constrains IP addresses, and a constrained address is IPv4-mapped; reissue the certificate with the plain IPv4 address",
-        ));
     }
     Ok(())
 }
@@ -383,6 +375,6 @@ pub(crate) fn decode(bytes: &[u8]) {
     let Some(certificate) = Certificate::parse(bytes) else { return };
     let _ = (may_sign(&certificate), path_length(&certificate), without_ca_flag(bytes, &certificate));
     let _ = (certificate.not_before(), certificate.not_after(), check_critical_extensions(&certificate));
-    let _ = (syntax::has_comparable_names(&certificate), syntax::has_mapped_address(&certificate));
+    let _ = syntax::has_comparable_names(&certificate);
     let _ = policy::allows(&[certificate.clone(), certificate]);
 }

@@ -211,7 +211,7 @@ impl Attribute<'_> {
     }
 }
 
-/// The parts of a subject or an issuer, in order; `None` if `name` is invalid.
+/// The texts in a subject or an issuer, in order. As in Go, values of other types name nobody. `None` if `name` is invalid.
 pub(crate) fn attributes(name: &[u8]) -> Option<Vec<Attribute<'_>>> {
     let mut found = Vec::new();
     for set in elements(name)? {
@@ -219,7 +219,11 @@ pub(crate) fn attributes(name: &[u8]) -> Option<Vec<Attribute<'_>>> {
         for attribute in elements(set)? {
             let (SEQUENCE, attribute) = attribute else { return None };
             let [(OID, kind), (tag, value), ..] = elements(attribute)?[..] else { return None };
-            found.push(Attribute { kind, tag, value });
+            if [UTF8_STRING, NUMERIC_STRING, PRINTABLE_STRING, T61_STRING, IA5_STRING, BMP_STRING]
+                .contains(&tag)
+            {
+                found.push(Attribute { kind, tag, value });
+            }
         }
     }
     Some(found)

@@ -40,6 +40,10 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Certificate<'_>, &'static str> {
     )?;
     require(all(der::EXTENDED_KEY_USAGE, |tag, _| tag == der::OID), "has an invalid extended key usage")?;
     require(all(der::ALTERNATIVE_NAMES, is_valid_name), "has an invalid alternative name")?;
+    require(
+        all(der::ALTERNATIVE_NAMES, |tag, name| tag != IP_ADDRESS || !is_mapped(name)),
+        "has an IPv4-mapped address; reissue it with the plain IPv4 address",
+    )?;
     if certificate.extension(der::NAME_CONSTRAINTS).is_some() {
         let bases = constraints(&certificate).unwrap_or_default();
         let are_valid = !bases.is_empty() && bases.iter().all(|(tag, base)| is_valid_constraint(*tag, base));
@@ -88,17 +92,9 @@ pub(super) fn has_comparable_names(certificate: &Certificate<'_>) -> bool {
     certificate.items(der::ALTERNATIVE_NAMES).is_some_and(|names| names.into_iter().all(is_comparable))
 }
 
-/// Whether a CA permits or excludes IP addresses.
-pub(super) fn constrains_addresses(certificate: &Certificate<'_>) -> bool {
-    constraints(certificate).into_iter().flatten().any(|(tag, _)| tag == IP_ADDRESS)
-}
-
-/// Whether an alternative name is an address like `::ffff:192.0.2.7`. It names an IPv4 host, but `webpki` would
-/// compare it with the constraints for IPv6.
-pub(super) fn has_mapped_address(certificate: &Certificate<'_>) -> bool {
-    let is_mapped = |bytes: [u8; 16]| Ipv6Addr::from(bytes).to_ipv4_mapped().is_some();
-    let mut names = certificate.items(der::ALTERNATIVE_NAMES).into_iter().flatten();
-    names.any(|(tag, name)| tag == IP_ADDRESS && name.try_into().is_ok_and(is_mapped))
+/// Whether an address is like `::ffff:192.0.2.7`. It names an IPv4 host, but would escape the constraints for IPv4.
+fn is_mapped(address: &[u8]) -> bool {
+    <[u8; 16]>::try_from(address).is_ok_and(|bytes| Ipv6Addr::from(bytes).to_ipv4_mapped().is_some())
 }
 
 /// The host and the port of a URI; empty if it has none.
@@ -138,9 +134,9 @@ fn is_valid_constraint(tag: u8, base: &[u8]) -> bool {
         EMAIL => base.is_ascii(),
         // An address and a netmask, whose one bits must be contiguous.
         IP_ADDRESS => {
-            let mask = base[base.len() / 2..].iter();
-            let bits = mask.flat_map(|byte| (0..8).map(move |bit| byte << bit < 0x80));
-            matches!(base.len(), 8 | 32) && bits.is_sorted()
+            let (address, mask) = base.split_at(base.len() / 2);
+            let bits = mask.iter().flat_map(|byte| (0..8).map(move |bit| byte << bit < 0x80));
+            matches!(base.len(), 8 | 32) && bits.is_sorted() && !is_mapped(address)
         }
         _ => true,
     }

@@ -191,7 +191,7 @@ fn a_mapped_address_does_not_escape_address_constraints() {
         |leaf| leaf.subject_alt_names = vec![SanType::IpAddress("2001:db8::7".parse().unwrap())],
         |leaf| leaf.subject_alt_names = vec![SanType::IpAddress("::ffff:192.0.2.7".parse().unwrap())],
     ];
-    assert_eq!(verify(&chain(&[(LEAF, mapped)])), Ok(()));
+    assert_refused(&chain(&[(LEAF, mapped)]), "IPv4-mapped");
     for constraint in [(ROOT, only_ipv6), (BETWEEN, only_ipv6), (ROOT, no_ipv4)] {
         assert_eq!(verify(&chain(&[constraint, (LEAF, ipv6)])), Ok(()));
         assert_refused(&chain(&[constraint, (LEAF, mapped)]), "IPv4-mapped");

@@ -5,7 +5,6 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/asn1"
-	"net/netip"
 	"slices"
 	"strings"
 )
@@ -99,11 +98,7 @@ func deviationOfConstraints(c *x509.Certificate, below []*x509.Certificate) stri
 		for _, name := range names {
 			for _, base := range bases {
 				switch {
-				case name[0] != base[0]:
-				case name[0] == tagAddress:
-					if address, _ := netip.AddrFromSlice(name[2:]); address.Is4In6() {
-						return "IPv4-mapped address"
-					}
+				case name[0] != base[0], name[0] == tagAddress:
 				case name[0] != tagHost:
 					return "other than host names and addresses"
 				case isMalformed(string(name[2:])) || strings.Contains(string(base[2:]), "*"):
