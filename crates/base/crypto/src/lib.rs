@@ -6,8 +6,8 @@
 mod hybrid;
 
 pub use ring::{aead, digest, hkdf, hmac, pbkdf2, rand, signature};
-use rustls::crypto::CryptoProvider;
 pub use rustls::crypto::ring::sign::any_supported_type as signing_key;
+use rustls::crypto::{CryptoProvider, ring::kx_group};
 
 /// The algorithms for TLS. X25519MLKEM768 is the first key exchange, unless `GODEBUG` has `tlsmlkem=0`, as in Go. Its
 /// key share makes the first message span two packets, which some firewalls drop.
@@ -18,6 +18,8 @@ pub fn tls_provider() -> CryptoProvider {
 fn provider_for(godebug: &str) -> CryptoProvider {
     #[expect(deprecated, reason = "it lacks a post-quantum key exchange, which is added here")]
     let mut provider = rustls::crypto::ring::default_provider();
+    // The library would begin with the slowest.
+    provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
     if godebug.rsplit(',').find_map(|setting| setting.strip_prefix("tlsmlkem=")) != Some("0") {
         provider.kx_groups.insert(0, &hybrid::X25519MlKem768);
     }

@@ -1,5 +1,7 @@
 //! Texts and bytes, as the verbs of `fmt` print them.
 
+use unicode_properties::{GeneralCategoryGroup as Group, UnicodeGeneralCategory};
+
 /// Quotes a text like Go's `%q`.
 #[must_use]
 pub fn quote(text: &str) -> String {
@@ -34,19 +36,13 @@ fn push_quoted(quoted: &mut String, c: char) {
         '\u{c}' => quoted.push_str("\\f"),
         c if c < ' ' || c == '\u{7f}' => quoted.push_str(&format!("\\x{:02x}", u32::from(c))),
         c if c.is_ascii() => quoted.push(c),
-        // Like Go, Rust escapes invisible characters. It also escapes combining marks, which Go does not.
-        c if c.is_control() || (c.escape_debug().len() > 1 && !joins(c)) => {
+        c if matches!(c.general_category_group(), Group::Other | Group::Separator) => {
             let code = u32::from(c);
             let escaped = if code < 0x1_0000 { format!("\\u{code:04x}") } else { format!("\\U{code:08x}") };
             quoted.push_str(&escaped);
         }
         c => quoted.push(c),
     }
-}
-
-/// Whether `c` is a combining mark, which Rust escapes only at the start of a string.
-fn joins(c: char) -> bool {
-    format!("a{c}").escape_debug().count() == 2
 }
 
 /// Quotes a list of texts like Go's `%q`.

@@ -71,8 +71,7 @@ fn hash<D: Digest>(text: &[u8]) -> Vec<u8> {
 }
 
 fn on_p521(key: &[u8], hash: &[u8], signature: &[u8]) -> Verified {
-    let hash = padded(hash).ok_or_else(p521::ecdsa::Error::new)?;
-    VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&hash, &Signature::from_der(signature)?)
+    VerifyingKey::from_sec1_bytes(key)?.verify_prehash(hash, &Signature::from_der(signature)?)
 }
 
 fn on_p384(key: &[u8], hash: &[u8], signature: &[u8]) -> Verified {

@@ -96,7 +96,7 @@ impl Authority {
                 (issue(&params, &key)?, key)
             }
             (_, None) => {
-                let key = KeyPair::generate()?;
+                let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
                 // The key is written first. This way, a crash cannot leave a new certificate without its key.
                 write(&key_path, &key.serialize_pem(), 0o600)?;
                 (issue(&params, &key)?, key)
@@ -149,7 +149,7 @@ impl Authority {
         set_validity(&mut params, SystemTime::now(), LIFETIME);
         // Python verifies strictly since 3.13, and demands this extension.
         params.use_authority_key_identifier_extension = self.has_key_id;
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
         // Java's client fabric8 takes every key in PKCS #8 for an RSA key.
         let key = signing::to_sec1(key.serialized_der()).ok_or(rcgen::Error::CouldNotParseKeyPair)?;
@@ -305,7 +305,7 @@ mod tests {
     fn the_authority_of_another_program_is_never_rewritten() {
         let dir = tempfile::tempdir().unwrap();
         let now = SystemTime::now();
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut theirs = params(now);
         theirs.key_identifier_method = KeyIdMethod::PreSpecified(vec![7; 20]);
         let certificate = theirs.self_signed(&key).unwrap().pem();

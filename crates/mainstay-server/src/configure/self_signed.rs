@@ -94,7 +94,7 @@ fn write_pair(dir: &Path, cert_path: &Path, key_path: &Path, hosts: &[&str], yea
             Err(_) => SanType::DnsName((*host).try_into()?),
         });
     }
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let cert = params.self_signed(&key)?;
     // The key is written first, so that a certificate never exists without its key.
     write_new(key_path, key.serialize_pem().as_bytes(), 0o600)?;

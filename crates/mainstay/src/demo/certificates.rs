@@ -29,7 +29,7 @@ impl Certificates {
         authority.distinguished_name.push(DnType::CommonName, "mainstay demo");
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let authority_key = KeyPair::generate()?;
+        let authority_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let signed = authority.self_signed(&authority_key)?;
         let issuer = Issuer::new(authority, authority_key);
 
@@ -42,7 +42,7 @@ impl Certificates {
             SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             SanType::DnsName("localhost".try_into()?),
         ];
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = leaf.signed_by(&key, &issuer)?;
 
         let [authority, certificate_path, key_path] =

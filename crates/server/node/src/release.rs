@@ -25,7 +25,7 @@ impl Release {
     /// The version, for comparisons.
     pub(crate) const fn version(self) -> Version {
         match self {
-            Release::V3_7 => Version::new(3, 7, 4),
+            Release::V3_7 => Version::new(3, 7, 5),
             Release::V3_6 => Version::new(3, 6, 17),
         }
     }

@@ -22,13 +22,13 @@ struct Files {
 
 /// Each process creates new keys, but of the same format.
 static FILES: LazyLock<Files> = LazyLock::new(|| {
-    let authority_key = KeyPair::generate().unwrap();
+    let authority_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let authority = params.self_signed(&authority_key).unwrap();
     let issuer = Issuer::new(params, authority_key);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let names = vec!["localhost".into(), "*.example.com".into(), "127.0.0.1".into(), "::1".into()];
     let certificate = CertificateParams::new(names).unwrap().signed_by(&key, &issuer).unwrap();
     let list = CertificateRevocationListParams {

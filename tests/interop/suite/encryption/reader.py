@@ -142,7 +142,7 @@ class Database:
         """The txid and the root page of a valid meta page."""
         try:
             page = self.block(number)
-        except (FormatError, InvalidTag):
+        except FormatError, InvalidTag:
             return None
         magic, _, page_size, _, root, _, _, _, txid, checksum = struct.unpack_from("<IIIIQQQQQQ", page, 16)
         require(page_size == BLOCK, "this reader only knows pages of one block")

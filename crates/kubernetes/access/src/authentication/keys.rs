@@ -35,7 +35,8 @@ impl Signer {
     /// The key that this server has created. It is created at the first start.
     pub(super) fn own(path: &Path) -> Result<Signer, FileError> {
         if files::own(path)?.is_none() {
-            let key = rcgen::KeyPair::generate().map_err(|error| FileError::new(path, error))?;
+            let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                .map_err(|error| FileError::new(path, error))?;
             files::write(path, &key.serialize_pem(), 0o600)?;
         }
         Signer::read(path)
@@ -147,7 +148,7 @@ mod tests {
     #[test]
     fn keys_of_all_forms_are_read() {
         let dir = tempfile::tempdir().unwrap();
-        let pair = rcgen::KeyPair::generate().unwrap();
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = rcgen::CertificateParams::default().self_signed(&pair).unwrap().pem();
         let longer = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
         for (secret, public) in [

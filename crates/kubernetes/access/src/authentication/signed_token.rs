@@ -57,7 +57,11 @@ mod tests {
 
     #[test]
     fn only_the_signed_text_with_the_keys_algorithm_is_accepted() {
-        let key = PrivateKey::from_der(&rcgen::KeyPair::generate().unwrap().serialize_der(), None).unwrap();
+        let key = PrivateKey::from_der(
+            &rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_der(),
+            None,
+        )
+        .unwrap();
         let token = |header: Value| {
             let text = format!("{}.e30", URL_SAFE_NO_PAD.encode(header.to_string()));
             let signature = key.sign(Algorithm::named("ES256").unwrap(), text.as_bytes()).unwrap();

@@ -76,18 +76,15 @@ fn ecdsa_hash(scheme: ObjectIdentifier) -> Option<&'static digest::Algorithm> {
 /// A signing request can combine any curve with any hash function, which `ring` does not support.
 fn ecdsa(curve: Curve, key: &[u8], hash: &[u8], signature: &[u8]) -> Result<(), p256::ecdsa::Error> {
     macro_rules! on {
-        ($library:ident, $bytes:expr) => {{
-            // The libraries refuse a hash that is much shorter than the curve's numbers. Padding it with leading zeros
-            // does not change its value.
-            let padded = [&vec![0; usize::saturating_sub($bytes, hash.len())], hash].concat();
+        ($library:ident) => {{
             let signature = $library::ecdsa::Signature::from_der(signature)?;
-            $library::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&padded, &signature)
+            $library::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(hash, &signature)
         }};
     }
     match curve {
-        Curve::P224 => on!(p224, 28),
-        Curve::P256 => on!(p256, 32),
-        Curve::P384 => on!(p384, 48),
-        Curve::P521 => on!(p521, 66),
+        Curve::P224 => on!(p224),
+        Curve::P256 => on!(p256),
+        Curve::P384 => on!(p384),
+        Curve::P521 => on!(p521),
     }
 }

@@ -56,7 +56,7 @@ fn failed(error: rcgen::Error) -> Failed {
 /// # Errors
 /// When the system provides no randomness.
 pub(super) fn new_key() -> Done<KeyPair> {
-    KeyPair::generate().map_err(failed)
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)
 }
 
 /// A serial number that says since when the key is certified: since now, unless the certificate renews `old`.
@@ -280,6 +280,12 @@ mod tests {
     use rcgen::SanType;
 
     use super::{super::facts::Facts, *};
+
+    /// The library's default is P-384, whose handshakes cost many times as much.
+    #[test]
+    fn keys_are_on_p256() {
+        assert_eq!(new_key().unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
 
     #[test]
     fn certificates_lead_to_their_authority() {
