@@ -1,5 +1,6 @@
 //! Hashes and compares passwords. This takes tens of milliseconds of CPU time, so it runs on a
-//! few threads with low priority and a bounded queue. A flood of logins therefore delays only other logins.
+//! few threads with a bounded queue, which limit what a flood of logins can take. The threads have normal priority:
+//! with less, a login would time out on a busy machine.
 //!
 //! Verified pairs of password and stored hash are cached, so that repeated logins cost next to nothing. Each cache
 //! entry is a hash of the pair, keyed with a per-process secret. Because the stored hash is part of the input, the
@@ -129,7 +130,6 @@ fn start() -> SyncSender<Job> {
 }
 
 fn work(jobs: &Mutex<Receiver<Job>>) {
-    os::process::lower_thread_priority();
     loop {
         let job = jobs.lock().ignore_poison().recv();
         match job {
@@ -239,6 +239,12 @@ mod tests {
         let hash = Bytes::from(STANDARD.decode(passwords.hash(longest.clone()).await.unwrap()).unwrap());
         assert!(passwords.verify(&longest.repeat(1000), hash.clone()).await.unwrap());
         assert!(!passwords.verify(&longest[1..], hash).await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn passwords_are_checked_with_the_priority_of_other_calls() {
+        let priority = || rustix::process::getpriority_process(None).unwrap();
+        assert_eq!(Passwords::new(4).run(priority).await.unwrap(), priority());
     }
 
     #[test]
