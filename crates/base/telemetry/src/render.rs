@@ -1,6 +1,6 @@
 //! Writes the text format 0.0.4 of Prometheus.
 
-use std::fmt::Write;
+use std::fmt::{self, Display, Write};
 
 use crate::metric::{Counter, Family, Gauge, Histogram};
 
@@ -12,11 +12,12 @@ pub(crate) trait Render {
 
 /// Writes the help text, the type and the samples. Like upstream's registry, writes nothing without samples.
 pub(crate) fn render(metric: &dyn Render, name: &str, help: &str, labels: &[&str], out: &mut String) {
-    let mut samples = String::new();
-    metric.samples(name, labels, &mut samples);
-    if !samples.is_empty() {
-        head(name, metric.kind(), help, out);
-        out.push_str(&samples);
+    let start = out.len();
+    head(name, metric.kind(), help, out);
+    let end_of_head = out.len();
+    metric.samples(name, labels, out);
+    if out.len() == end_of_head {
+        out.truncate(start);
     }
 }
 
@@ -24,56 +25,87 @@ pub(crate) fn head(name: &str, kind: &str, help: &str, out: &mut String) {
     push(out, format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
 }
 
-pub(crate) fn push(out: &mut String, arguments: std::fmt::Arguments<'_>) {
+pub(crate) fn push(out: &mut String, arguments: fmt::Arguments<'_>) {
     out.write_fmt(arguments).expect("writing to a String cannot fail");
 }
 
-/// Writes a line. Prometheus' clients store all values as floating-point numbers, including counts, and write
-/// them in that format.
-fn sample(name: &str, set: &str, value: f64, out: &mut String) {
-    push(out, format_args!("{name}{set} {}\n", number(value)));
+/// Writes the lines of a metric. The text that lines share is made once.
+struct Lines<'a> {
+    name: &'a str,
+    /// The labels with their positions, sorted by name as in Go's library.
+    labels: Vec<(&'a str, usize)>,
+    /// The labels of the current series, each as `a="x",`.
+    pairs: String,
+    /// The label of each bucket, as `le="1",`. The histograms of a family have the same bounds.
+    buckets: Vec<String>,
+    out: &'a mut String,
 }
 
-/// Writes labels as `{a="x",b="y"}`, sorted by name as in Go's library, followed by `extra`; empty without labels.
-fn label_set(labels: &[&str], values: &[&str], extra: Option<(&str, &str)>) -> String {
-    let mut pairs: Vec<_> = labels.iter().copied().zip(values.iter().copied()).collect();
-    pairs.sort_unstable();
-    let text: Vec<String> = pairs
-        .into_iter()
-        .chain(extra)
-        .map(|(label, value)| format!("{label}=\"{}\"", escape(value)))
-        .collect();
-    if text.is_empty() { String::new() } else { format!("{{{}}}", text.join(",")) }
-}
-
-fn escape(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
-}
-
-fn histogram_samples(h: &Histogram, name: &str, labels: &[&str], values: &[&str], out: &mut String) {
-    let (rows, total) = h.cumulative();
-    let bucket = format!("{name}_bucket");
-    for (bound, count) in rows {
-        let set = label_set(labels, values, Some(("le", &number(bound))));
-        sample(&bucket, &set, count as f64, out);
+impl<'a> Lines<'a> {
+    fn new(name: &'a str, labels: &[&'a str], out: &'a mut String) -> Lines<'a> {
+        let mut labels: Vec<_> = labels.iter().copied().zip(0..).collect();
+        labels.sort_unstable();
+        Lines { name, labels, pairs: String::new(), buckets: Vec::new(), out }
     }
-    let set = label_set(labels, values, Some(("le", "+Inf")));
-    sample(&bucket, &set, total as f64, out);
-    let set = label_set(labels, values, None);
-    sample(&format!("{name}_sum"), &set, h.sum(), out);
-    sample(&format!("{name}_count"), &set, total as f64, out);
+
+    /// Begins the series with these label values.
+    fn series(&mut self, values: &[&str]) -> &mut Lines<'a> {
+        self.pairs.clear();
+        for (label, position) in &self.labels {
+            let Some(mut rest) = values.get(*position).copied() else { continue };
+            self.pairs.extend([label, "=\""]);
+            while let Some(at) = rest.bytes().position(|byte| matches!(byte, b'\\' | b'"' | b'\n')) {
+                let (plain, special) = (&rest[..at], &rest[at..=at]);
+                self.pairs.extend([plain, "\\", if special == "\n" { "n" } else { special }]);
+                rest = &rest[at + 1..];
+            }
+            self.pairs.extend([rest, "\","]);
+        }
+        self
+    }
+
+    /// Writes a line. Prometheus' clients store all values as floating-point numbers, including counts, and write
+    /// them in that format.
+    fn sample(&mut self, suffix: &str, bucket: Option<usize>, value: f64) {
+        let bucket = bucket.map_or("", |bucket| &self.buckets[bucket]);
+        self.out.extend([self.name, suffix, "{", &self.pairs, bucket]);
+        // Without labels, this removes the brace.
+        if self.out.pop() == Some(',') {
+            self.out.push('}');
+        }
+        push(self.out, format_args!(" {}\n", number(value)));
+    }
+
+    fn value(&mut self, value: f64) {
+        self.sample("", None, value);
+    }
+
+    fn histogram(&mut self, histogram: &Histogram) {
+        let (rows, total) = histogram.cumulative();
+        if self.buckets.is_empty() {
+            self.buckets.extend(rows.iter().map(|(bound, _)| format!("le=\"{}\",", number(*bound))));
+            self.buckets.push("le=\"+Inf\",".to_owned());
+        }
+        for (bucket, count) in rows.iter().map(|(_, count)| *count).chain([total]).enumerate() {
+            self.sample("_bucket", Some(bucket), count as f64);
+        }
+        self.sample("_sum", None, histogram.sum());
+        self.sample("_count", None, total as f64);
+    }
 }
 
 /// Formats a number in Go's shortest form. Magnitudes below 1e-4 or at least 1e6 use scientific notation, even for
 /// integers. Labels such as `le` are compared as text, so they need exactly this format.
-pub(crate) fn number(value: f64) -> String {
-    if value == 0.0 || (1e-4..1e6).contains(&value.abs()) {
-        return value.to_string();
-    }
-    let text = format!("{value:e}");
-    let (mantissa, exponent) = text.split_once('e').expect("scientific notation always has an exponent");
-    let (sign, digits) = exponent.strip_prefix('-').map_or(("+", exponent), |digits| ("-", digits));
-    format!("{mantissa}e{sign}{digits:0>2}")
+pub(crate) fn number(value: f64) -> impl Display {
+    fmt::from_fn(move |out| {
+        if value == 0.0 || (1e-4..1e6).contains(&value.abs()) {
+            return value.fmt(out);
+        }
+        let text = format!("{value:e}");
+        let (mantissa, exponent) = text.split_once('e').expect("scientific notation always has an exponent");
+        let (sign, digits) = exponent.strip_prefix('-').map_or(("+", exponent), |digits| ("-", digits));
+        write!(out, "{mantissa}e{sign}{digits:0>2}")
+    })
 }
 
 impl Render for Counter {
@@ -82,7 +114,7 @@ impl Render for Counter {
     }
 
     fn samples(&self, name: &str, _labels: &[&str], out: &mut String) {
-        sample(name, "", self.value() as f64, out);
+        Lines::new(name, &[], out).value(self.value() as f64);
     }
 }
 
@@ -92,7 +124,7 @@ impl Render for Gauge {
     }
 
     fn samples(&self, name: &str, _labels: &[&str], out: &mut String) {
-        sample(name, "", self.value() as f64, out);
+        Lines::new(name, &[], out).value(self.value() as f64);
     }
 }
 
@@ -102,7 +134,7 @@ impl Render for Histogram {
     }
 
     fn samples(&self, name: &str, _labels: &[&str], out: &mut String) {
-        histogram_samples(self, name, &[], &[], out);
+        Lines::new(name, &[], out).histogram(self);
     }
 }
 
@@ -112,9 +144,8 @@ impl Render for Family<Counter> {
     }
 
     fn samples(&self, name: &str, labels: &[&str], out: &mut String) {
-        self.each(|values, counter| {
-            sample(name, &label_set(labels, values, None), counter.value() as f64, out);
-        });
+        let mut lines = Lines::new(name, labels, out);
+        self.each(|values, counter| lines.series(values).value(counter.value() as f64));
     }
 }
 
@@ -124,9 +155,8 @@ impl Render for Family<Gauge> {
     }
 
     fn samples(&self, name: &str, labels: &[&str], out: &mut String) {
-        self.each(|values, gauge| {
-            sample(name, &label_set(labels, values, None), gauge.value() as f64, out);
-        });
+        let mut lines = Lines::new(name, labels, out);
+        self.each(|values, gauge| lines.series(values).value(gauge.value() as f64));
     }
 }
 
@@ -136,7 +166,8 @@ impl Render for Family<Histogram> {
     }
 
     fn samples(&self, name: &str, labels: &[&str], out: &mut String) {
-        self.each(|values, histogram| histogram_samples(histogram, name, labels, values, out));
+        let mut lines = Lines::new(name, labels, out);
+        self.each(|values, histogram| lines.series(values).histogram(histogram));
     }
 }
 
@@ -176,6 +207,29 @@ mod tests {
     }
 
     #[test]
+    fn each_series_has_its_own_labels_in_all_its_lines() {
+        let family: Family<Histogram> = Family::new(Histogram::new, &[1e6]);
+        family.with(&["é\"é", ""]).observe(2e6);
+        family.with(&["a,", "{"]).observe(1.0);
+        let mut out = "before\n".to_owned();
+        render(&Family::new(Histogram::new, &[]), "empty", "", &[], &mut out);
+        render(&family, "h", "H.", &["z", "m"], &mut out);
+        let expected = r#"before
+# HELP h H.
+# TYPE h histogram
+h_bucket{m="{",z="a,",le="1e+06"} 1
+h_bucket{m="{",z="a,",le="+Inf"} 1
+h_sum{m="{",z="a,"} 1
+h_count{m="{",z="a,"} 1
+h_bucket{m="",z="é\"é",le="1e+06"} 0
+h_bucket{m="",z="é\"é",le="+Inf"} 1
+h_sum{m="",z="é\"é"} 2e+06
+h_count{m="",z="é\"é"} 1
+"#;
+        assert_eq!(out, expected);
+    }
+
+    #[test]
     fn numbers_look_like_gos() {
         for (value, text) in [
             (0.0, "0"),
@@ -189,7 +243,7 @@ mod tests {
             (-2097152.0, "-2.097152e+06"),
             (u64::MAX as f64, "1.8446744073709552e+19"),
         ] {
-            assert_eq!(number(value), text);
+            assert_eq!(number(value).to_string(), text);
         }
     }
 }
