@@ -1,5 +1,7 @@
 //! Sorts a large list, a slice at a time. With a limit, only the rows that sort first are kept. Each row is charged to
 //! the budget before it is read.
+//!
+//! A heap lets the sort pause after any row. Its elements are small, and most comparisons need nothing else.
 
 use std::{cmp::Ordering, collections::BinaryHeap, vec::IntoIter};
 
@@ -14,7 +16,7 @@ use crate::{
 };
 
 /// Memory of a row while it is sorted, besides its key and its value.
-const ROW_BYTES: usize = size_of::<Candidate>() + size_of::<Chosen>();
+const ROW_BYTES: usize = size_of::<Candidate>() + size_of::<Details>() + size_of::<Chosen>();
 
 /// A row of the reply.
 #[derive(Debug)]
@@ -53,30 +55,36 @@ pub(crate) struct Sorter {
 
 /// Rows that come earlier in the reply compare as smaller.
 struct Candidate {
-    /// [`RowOptions::rank`], or the lease if the rows are sorted by value.
-    number: i64,
-    value: Bytes,
-    order: Order,
-    /// The position in key order, which breaks ties.
-    position: u64,
-    row: RowRef,
+    /// [`RowOptions::rank`] and the position, or the [`prefix`] of the value. Only equal ones need the details.
+    lead: u128,
+    details: Box<Details>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Order {
-    Rank,
-    Value,
-    ValueDescending,
+struct Details {
+    /// Empty unless the rows are sorted by value.
+    value: Bytes,
+    is_descending: bool,
+    /// The position in key order, which breaks ties.
+    position: u64,
+    chosen: Chosen,
+}
+
+/// The first bytes of a value, padded with zeros. A smaller number means a smaller value.
+fn prefix(value: &[u8]) -> u128 {
+    let mut bytes = [0; size_of::<u128>()];
+    let len = value.len().min(bytes.len());
+    bytes[..len].copy_from_slice(&value[..len]);
+    u128::from_be_bytes(bytes)
 }
 
 impl Ord for Candidate {
     fn cmp(&self, other: &Candidate) -> Ordering {
-        let by_target = match self.order {
-            Order::Rank => self.number.cmp(&other.number),
-            Order::Value => self.value.cmp(&other.value),
-            Order::ValueDescending => other.value.cmp(&self.value),
-        };
-        by_target.then(self.position.cmp(&other.position))
+        self.lead.cmp(&other.lead).then_with(|| {
+            let (own, other) = (&self.details, &other.details);
+            let by_value = own.value.cmp(&other.value);
+            if own.is_descending { by_value.reverse() } else { by_value }
+                .then(own.position.cmp(&other.position))
+        })
     }
 }
 
@@ -145,16 +153,21 @@ impl Sorter {
         self.sorted.charge.grow_to(self.bytes)?;
         let position = self.seen;
         self.seen += 1;
-        let (number, value, order) = match &mut self.values {
+        let is_descending = self.options.is_descending();
+        let (lead, value, lease) = match &mut self.values {
             Some(values) => {
                 let stored = values.fetch_next_to(values.len() - self.slice.len() - 1)?;
                 let kv = fields(&stored)?;
-                let order = if self.options.is_descending() { Order::ValueDescending } else { Order::Value };
-                (kv.lease, stored.slice_ref(kv.value), order)
+                let lead = if is_descending { !prefix(kv.value) } else { prefix(kv.value) };
+                (lead, stored.slice_ref(kv.value), kv.lease)
             }
-            None => (self.options.rank(&row, position), Bytes::new(), Order::Rank),
+            None => {
+                let rank = self.options.rank(&row, position).abs_diff(i64::MIN);
+                (u128::from(rank) << u64::BITS | u128::from(position), Bytes::new(), 0)
+            }
         };
-        let mut candidate = Candidate { number, value, order, position, row };
+        let details = Box::new(Details { value, is_descending, position, chosen: Chosen { row, lease } });
+        let mut candidate = Candidate { lead, details };
         if self.best.len() < self.options.limit() {
             self.best.push(candidate);
             return Ok(());
@@ -164,7 +177,7 @@ impl Sorter {
         {
             std::mem::swap(&mut *worst, &mut candidate);
         }
-        self.bytes -= self.cost(&candidate.row);
+        self.bytes -= self.cost(&candidate.details.chosen.row);
         Ok(())
     }
 
@@ -172,12 +185,12 @@ impl Sorter {
     fn choose_worst(&mut self) -> bool {
         let sorted = &mut self.sorted;
         sorted.rows.reserve_exact(self.best.len());
-        let Some(Candidate { number, order, row, .. }) = self.best.pop() else {
+        let Some(worst) = self.best.pop() else {
             self.best = BinaryHeap::new();
             sorted.charge.shrink_to(self.bytes);
             return false;
         };
-        let lease = if order == Order::Rank { 0 } else { number };
+        let Chosen { row, lease } = worst.details.chosen;
         let kept = size_of::<Chosen>() + row.key.len();
         sorted.framed_bytes += self.options.framed_len(&row, lease);
         self.bytes -= self.cost(&row) - kept;

@@ -209,6 +209,31 @@ fn an_entry_waits_for_its_job_and_ignores_those_of_others() {
 }
 
 #[test]
+fn values_with_the_same_beginning_are_sorted_by_their_rest_and_then_by_key() {
+    let long = "x".repeat(16);
+    let values =
+        [&format!("{long}b"), "x\0", &long, "", &format!("{long}a"), "x", "y", &format!("{long}a"), "x"];
+    let mut machine = Machine::new();
+    machine.apply(txn(
+        vec![],
+        (0..).zip(values).map(|(n, value)| put(&format!("k{n}"), value)).collect(),
+        vec![],
+    ));
+    for (sort_order, keys) in [(1, [3, 5, 8, 1, 2, 4, 7, 0, 6]), (2, [6, 0, 4, 7, 2, 1, 5, 8, 3])] {
+        for (limit, key) in (1..).zip(keys) {
+            let sort = pb::RangeRequest { sort_order, sort_target: 4, limit, ..Default::default() };
+            let first =
+                machine.state.range(&pb::RangeRequest { key: "k".into(), range_end: "l".into(), ..sort });
+            assert_eq!(
+                first.unwrap().rows.last_key().unwrap().unwrap(),
+                format!("k{key}"),
+                "{sort_order} {limit}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_sort_keeps_only_the_best_rows_and_is_refused_without_memory() {
     let mut machine = Machine::new();
     machine.state.set_limits(Limits { sorted_bytes: 100_000, ..Limits::default() });
