@@ -10,6 +10,7 @@ pub mod net;
 mod poison;
 pub mod prefetch;
 pub mod process;
+pub mod relay;
 pub mod removal;
 pub mod usage;
 

@@ -9,12 +9,15 @@ use std::{
 };
 
 use client::{CHECK_INTERVAL, Health, Roster};
-use os::IgnorePoison;
+use os::{IgnorePoison, relay::Chunk};
 use socket2::{SockRef, TcpKeepalive};
 use telemetry::log;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, split},
-    net::{TcpListener, TcpStream},
+    io::{AsyncWriteExt, Interest},
+    net::{
+        TcpListener, TcpStream,
+        tcp::{ReadHalf, WriteHalf},
+    },
     sync::{
         Notify,
         mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
@@ -31,8 +34,6 @@ use crate::endpoints::Target;
 
 /// Maximum number of threads that copy bytes.
 const THREADS_MAX: usize = 8;
-/// Size of the buffer for each direction of a connection.
-const BUFFER_BYTES: usize = 16 << 10;
 /// Timeout for connecting to an endpoint. etcd has none, so the kernel gives up after about two minutes.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Idle time before the kernel sends a keepalive probe, as in Go.
@@ -239,14 +240,14 @@ fn prepare(client: &TcpStream, server: &TcpStream) -> io::Result<()> {
 
 /// Copies bytes in both directions until both sides have closed. If only one side closes, the other must close
 /// within `timeout`. Otherwise the connection of a client that is gone could stay open forever.
-async fn join<S: AsyncRead + AsyncWrite>(
-    client: S,
-    server: S,
+async fn join(
+    mut client: TcpStream,
+    mut server: TcpStream,
     traffic: &Traffic,
     time_limit: Duration,
 ) -> io::Result<()> {
-    let (from_client, to_client) = split(client);
-    let (from_server, to_server) = split(server);
+    let (from_client, to_client) = client.split();
+    let (from_server, to_server) = server.split();
     let mut there = pin!(pass(from_client, to_server, || traffic.note_request()));
     let mut back = pin!(pass(from_server, to_client, || traffic.note_reply()));
     tokio::select! {
@@ -261,27 +262,18 @@ async fn join<S: AsyncRead + AsyncWrite>(
     }
 }
 
-async fn pass(
-    from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-    note: impl Fn(),
-) -> io::Result<()> {
-    let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
-    loop {
-        let data = from.fill_buf().await?;
-        if data.is_empty() {
-            return to.shutdown().await;
-        }
+async fn pass(from: ReadHalf<'_>, mut to: WriteHalf<'_>, note: impl Fn()) -> io::Result<()> {
+    let (source, sink): (&TcpStream, &TcpStream) = (from.as_ref(), to.as_ref());
+    while let Some(mut chunk) = source.async_io(Interest::READABLE, || Chunk::receive(source)).await? {
         note();
-        let length = data.len();
-        to.write_all(data).await?;
-        from.consume(length);
+        sink.async_io(Interest::WRITABLE, || chunk.send(sink)).await?;
     }
+    to.shutdown().await
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncReadExt, duplex};
+    use tokio::io::AsyncReadExt;
 
     use super::*;
 
@@ -290,14 +282,39 @@ mod tests {
         runtime.block_on(test);
     }
 
+    async fn pair() -> (TcpStream, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        let address = listener.local_addr().expect("it has an address");
+        let near = TcpStream::connect(address).await.expect("it listens");
+        (near, listener.accept().await.expect("a connection is waiting").0)
+    }
+
+    #[test]
+    fn a_client_that_does_not_read_delays_no_other_and_loses_nothing() {
+        run(async {
+            let connect = async || {
+                let ((client, near), (far, mut server)) = (pair().await, pair().await);
+                SockRef::from(&near).set_send_buffer_size(64 << 10).expect("it has this option");
+                let bytes = client.local_addr().expect("it has an address").to_string().repeat(200_000);
+                let sent = bytes.clone();
+                tokio::spawn(async { join(near, far, &Traffic::default(), LAST_WORDS).await });
+                tokio::spawn(async move { server.write_all(sent.as_bytes()).await });
+                (client, bytes)
+            };
+            let (stalled, other) = (connect().await, connect().await);
+            for (mut client, bytes) in [other, stalled] {
+                let mut received = String::new();
+                client.read_to_string(&mut received).await.expect("it comes");
+                assert!(received == bytes);
+            }
+        });
+    }
+
     #[cfg(target_os = "linux")]
     #[test]
     fn only_servers_must_acknowledge_data_in_time() {
         run(async {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
-            let address = listener.local_addr().expect("it has an address");
-            let server = TcpStream::connect(address).await.expect("it listens");
-            let (client, _) = listener.accept().await.expect("a connection is waiting");
+            let (server, client) = pair().await;
             prepare(&client, &server).expect("sockets take these options");
             let limit =
                 |socket: &TcpStream| SockRef::from(socket).tcp_user_timeout().expect("it has this option");
@@ -308,7 +325,7 @@ mod tests {
     #[test]
     fn a_reply_still_arrives_after_the_client_closes_its_direction() {
         run(async {
-            let ((mut client, near), (far, mut server)) = (duplex(64), duplex(64));
+            let ((mut client, near), (far, mut server)) = (pair().await, pair().await);
             let joined =
                 tokio::spawn(async { join(near, far, &Traffic::default(), Duration::from_secs(60)).await });
             client.write_all(b"question").await.expect("it is taken");
@@ -326,7 +343,7 @@ mod tests {
     #[test]
     fn a_server_that_never_closes_is_disconnected() {
         run(async {
-            let ((client, near), (far, _server)) = (duplex(64), duplex(64));
+            let ((client, near), (far, _server)) = (pair().await, pair().await);
             drop(client);
             let ended = join(near, far, &Traffic::default(), Duration::from_millis(1)).await;
             assert_eq!(ended.map_err(|error| error.kind()), Err(io::ErrorKind::TimedOut));
