@@ -73,6 +73,7 @@ async fn maintain(engine: Arc<Engine>) {
     tokio::select! {
         () = rules.follow() => {}
         () = apis::run(&engine, apis_changed) => {}
+        () = engine.openapi.expire() => {}
         _ = engine.workers.run_beside(others) => {}
     }
 }

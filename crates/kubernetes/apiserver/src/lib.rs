@@ -34,6 +34,7 @@ mod memory;
 mod metrics;
 mod node_index;
 mod offline;
+mod openapi_cache;
 mod past;
 mod proxy;
 mod quota;

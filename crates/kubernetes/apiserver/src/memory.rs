@@ -35,6 +35,8 @@ pub(crate) struct Limits {
     pub(crate) history: Option<usize>,
     /// What conversion webhooks have made of stored objects.
     pub(crate) conversions: usize,
+    /// The OpenAPI documents that are kept.
+    pub(crate) openapi: usize,
     /// The trees of one write. Beyond `trees`, the write runs alone.
     pub(crate) write: usize,
     /// The streams of all HTTP/2 connections, including those that are not authenticated yet.
@@ -73,6 +75,7 @@ impl Limits {
             stored: Some(limit / 3),
             history: Some(limit / 8),
             conversions: limit / 16,
+            openapi: limit / 32,
             streams: (limit / 8).min(512 * MIB),
             buffers: (limit / 16).min(512 * MIB),
             connections: limit / (256 << 10),

@@ -16,6 +16,7 @@ use crate::{
     memory::{Limits, Memory},
     metrics::Metrics,
     node_index::NodeIndex,
+    openapi_cache::OpenApiCache,
     quota::Quotas,
     readiness::Readiness,
     registry::Registry,
@@ -46,6 +47,7 @@ pub(crate) struct Engine {
     pub(crate) backends: BackendTls,
     pub(crate) aggregated: Aggregated,
     pub(crate) documents: crate::documents::Documents,
+    pub(crate) openapi: OpenApiCache,
     pub(crate) flow_control: Option<FlowControl>,
     /// Notified when flow schemas or priority levels have changed.
     pub(crate) flows_changed: Notify,
@@ -91,6 +93,7 @@ impl Engine {
             findings: Findings::default(),
             survey: Survey::default(),
             workers: Workers::new(Handle::current(), &memory),
+            openapi: OpenApiCache::new(memory.limits.openapi),
             memory,
             backends,
             aggregated: Aggregated::default(),

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use http::{HeaderMap, Method, header, request::Parts};
 use kube_json::{Value, json};
 
-use super::reply::Reply;
+use super::reply::{Reply, gzip, is_compressed};
 use crate::{
     aggregated::Aggregated,
     discovery::{self, remotes},
     documents::{Document, Listing},
     engine::Engine,
     media::{self, Form, Media, Offer, View},
+    openapi_cache::Name,
     tag::tag_of,
 };
 use kube_model::{
@@ -121,9 +122,11 @@ pub(super) fn answer(engine: &Engine, parts: &Parts, query: &Query, path: &str) 
             discovery::group(&build(engine, &catalog, Listing::Groups), group).ok_or_else(Status::nowhere)?
         }
         ["apis", group, version] => resources(&catalog, group, version)?,
-        ["openapi", "v3", "api", version] => return schemas(form, headers, "", version_of("", version)?),
+        ["openapi", "v3", "api", version] => {
+            return schemas(engine, form, headers, "", version_of("", version)?);
+        }
         ["openapi", "v3", "apis", group, version] => {
-            return schemas(form, headers, group, version_of(group, version)?);
+            return schemas(engine, form, headers, group, version_of(group, version)?);
         }
         _ => return Err(Status::nowhere()),
     };
@@ -185,18 +188,26 @@ fn issuer(engine: &Engine, is_keys: bool) -> Result<Reply> {
 }
 
 /// A document of `/openapi/v3`. Compact JSON, which programs ask for, is sent without being parsed into a tree.
-fn schemas(form: Form, headers: &HeaderMap, group: &str, version: &Version) -> Result<Reply> {
-    let text = || v3::document(group, version);
+fn schemas(
+    engine: &Engine,
+    form: Form,
+    headers: &HeaderMap,
+    group: &str,
+    version: &Version,
+) -> Result<Reply> {
+    let name = Name::V3 { group: group.to_owned(), version: version.name.clone() };
+    let (tag, build) = (v3::hash(version), || v3::document(group, version));
     if form.media == Media::Json && !form.pretty {
-        return Reply::tagged(headers, &v3::hash(version), || Ok(Reply::new(200, media::JSON, text())));
+        return openapi(engine, headers, name, &tag, build);
     }
+    let text = engine.openapi.get(&name, &tag, build);
     let document: Value =
-        kube_model::json::value(&text(), kube_model::object::STORED_DEPTH_MAX).map_err(Status::internal)?;
+        kube_model::json::value(&text, kube_model::object::STORED_DEPTH_MAX).map_err(Status::internal)?;
     Ok(Reply::new(200, form.media.name(), codec::write(form.media, &document, form.pretty)?))
 }
 
-/// `/openapi/v2`, which has special media types. It is too large to keep, and changes only with the index of version 3,
-/// and with the documents of aggregated servers.
+/// `/openapi/v2`, which has special media types. It changes only with the index of version 3, and with the
+/// documents of aggregated servers.
 fn old_schemas(engine: &Engine, catalog: &Arc<Catalog>, headers: &HeaderMap) -> Result<Reply> {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let remotes: Vec<_> =
@@ -206,12 +217,31 @@ fn old_schemas(engine: &Engine, catalog: &Arc<Catalog>, headers: &HeaderMap) -> 
     tags.extend(remotes.iter().map(|known| known.tag.clone()));
     let tag = tag_of(tags.join(" ").as_bytes());
     if v2::wants_protobuf(accept) {
-        Reply::tagged(headers, &format!("{tag}-protobuf"), || {
-            Ok(Reply::new(200, v2::PROTOBUF, v2::encoded(catalog, &foreign)))
+        openapi(engine, headers, Name::V2Protobuf, &format!("{tag}-protobuf"), || {
+            v2::encoded(catalog, &foreign)
         })
     } else {
-        Reply::tagged(headers, &tag, || Ok(Reply::new(200, media::JSON, v2::document(catalog, &foreign))))
+        openapi(engine, headers, Name::V2Json, &tag, || v2::document(catalog, &foreign))
     }
+}
+
+/// Sends an OpenAPI document from the cache, unless the client has it.
+fn openapi(
+    engine: &Engine,
+    headers: &HeaderMap,
+    name: Name,
+    tag: &str,
+    build: impl FnOnce() -> Vec<u8>,
+) -> Result<Reply> {
+    Reply::tagged(headers, tag, || {
+        let kind = if name == Name::V2Protobuf { v2::PROTOBUF } else { media::JSON };
+        let plain = engine.openapi.get(&name, tag, build);
+        if !is_compressed(headers, plain.len()) {
+            return Ok(Reply::new(200, kind, plain));
+        }
+        let gzipped = engine.openapi.get(&Name::Gzipped(name.into()), tag, || gzip(vec![plain]).concat());
+        Ok(Reply::new(200, kind, gzipped).in_gzip())
+    })
 }
 
 /// `/`: the list of paths.
@@ -226,4 +256,59 @@ fn paths(catalog: &Catalog) -> Value {
             .map(str::to_owned),
     );
     json!({ "paths": paths })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use http::Request;
+    use http_body_util::BodyExt;
+    use serve::Answer;
+
+    use super::*;
+
+    /// The body, after the headers of its coding are checked.
+    async fn body(reply: Result<Reply>, request: &HeaderMap) -> Vec<u8> {
+        let (head, body) = Answer::from(reply.unwrap().compressed_for(request)).response.into_parts();
+        let body = body.collect().await.unwrap().to_bytes();
+        let vary: Vec<_> = head.headers.get_all(header::VARY).iter().collect();
+        if request[header::ACCEPT_ENCODING] != "gzip" {
+            assert!(vary == ["Accept"] && !head.headers.contains_key(header::CONTENT_ENCODING));
+            return body.into();
+        }
+        assert!(vary == ["Accept", "Accept-Encoding"] && head.headers[header::CONTENT_ENCODING] == "gzip");
+        let mut plain = Vec::new();
+        flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut plain).unwrap();
+        plain
+    }
+
+    #[tokio::test]
+    async fn kept_openapi_documents_equal_new_ones_after_a_change() {
+        let engine = crate::testing::engine(&[]).await;
+        // The documents of the core group are large enough to be compressed.
+        let before = Catalog { groups: vec![Catalog::built_in().group("").unwrap().clone()] };
+        let mut after = before.clone();
+        Arc::make_mut(&mut after.groups[0].versions[0].resources[2]).plural = "others".to_owned();
+        assert_ne!(v2::document(&before, &[]), v2::document(&after, &[]));
+        for catalog in [before, after].map(Arc::new) {
+            let version = &catalog.groups[0].versions[0];
+            for coding in ["gzip", "identity", "gzip"] {
+                let headers = |accept| {
+                    let request = Request::get("/").header(header::ACCEPT, accept);
+                    request.header(header::ACCEPT_ENCODING, coding).body(()).unwrap().into_parts().0.headers
+                };
+                let (json, protobuf) = (headers(media::JSON), headers(v2::PROTOBUF));
+                assert!(
+                    body(old_schemas(&engine, &catalog, &json), &json).await == v2::document(&catalog, &[])
+                );
+                assert!(
+                    body(old_schemas(&engine, &catalog, &protobuf), &protobuf).await
+                        == v2::encoded(&catalog, &[])
+                );
+                let reply = schemas(&engine, Form::default(), &json, "", version);
+                assert!(body(reply, &json).await == v3::document("", version));
+            }
+        }
+    }
 }

@@ -77,26 +77,18 @@ impl Reply {
         self
     }
 
-    /// Compresses a large response for a client that accepts it. Each piece is freed once it is compressed.
+    /// Compresses a large response for a client that accepts it.
     pub(super) fn compressed_for(self, request: &HeaderMap) -> Reply {
-        let mut codings =
-            request.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
-        let is_accepted = codings.any(|list| list.split(',').any(|coding| coding.trim() == "gzip"));
-        if !is_accepted || self.0.body().iter().map(Bytes::len).sum::<usize>() < COMPRESSED_FROM {
+        let len = self.0.body().iter().map(Bytes::len).sum();
+        if self.0.headers().contains_key(header::CONTENT_ENCODING) || !is_compressed(request, len) {
             return self;
         }
-        let compress = |pieces: Vec<Bytes>| {
-            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-            let mut compressed = Vec::new();
-            for piece in pieces {
-                encoder.write_all(&piece).expect("a vector takes all bytes");
-                compressed.push(compact(std::mem::take(encoder.get_mut()).into()));
-            }
-            compressed.push(encoder.finish().expect("a vector takes all bytes").into());
-            compressed.retain(|piece| !piece.is_empty());
-            compressed
-        };
-        let mut reply = Reply(self.0.map(compress)).with(header::CONTENT_ENCODING, "gzip");
+        Reply(self.0.map(gzip)).in_gzip()
+    }
+
+    /// Declares that the body is compressed.
+    pub(super) fn in_gzip(self) -> Reply {
+        let mut reply = self.with(header::CONTENT_ENCODING, "gzip");
         reply.0.headers_mut().append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
         reply
     }
@@ -117,7 +109,11 @@ impl Reply {
             reply.0.headers_mut().remove(header::CONTENT_TYPE);
         }
         reply.0.headers_mut().extend(HeaderValue::try_from(quoted).ok().map(|tag| (header::ETAG, tag)));
-        Ok(reply.with(header::VARY, "Accept"))
+        // `build` may have added `Accept-Encoding`. Some clients read only the first value.
+        let others: Vec<_> = reply.0.headers().get_all(header::VARY).iter().cloned().collect();
+        let mut reply = reply.with(header::VARY, "Accept");
+        others.into_iter().for_each(|other| _ = reply.0.headers_mut().append(header::VARY, other));
+        Ok(reply)
     }
 
     /// The status and headers of the response to a watch.
@@ -142,6 +138,25 @@ impl Reply {
         // A client that does not read must not keep its events in memory.
         Answer { in_time: true, ..self.0.map(|_| Box::pin(events) as Streamed).into() }
     }
+}
+
+/// Whether a body of this size is compressed for this client.
+pub(super) fn is_compressed(request: &HeaderMap, len: usize) -> bool {
+    let mut codings = request.get_all(header::ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
+    len >= COMPRESSED_FROM && codings.any(|list| list.split(',').any(|coding| coding.trim() == "gzip"))
+}
+
+/// Each piece is freed once it is compressed.
+pub(super) fn gzip(pieces: Vec<Bytes>) -> Vec<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    let mut compressed = Vec::new();
+    for piece in pieces {
+        encoder.write_all(&piece).expect("a vector takes all bytes");
+        compressed.push(compact(std::mem::take(encoder.get_mut()).into()));
+    }
+    compressed.push(encoder.finish().expect("a vector takes all bytes").into());
+    compressed.retain(|piece| !piece.is_empty());
+    compressed
 }
 
 /// Adds `Warning` headers, one for each distinct text.
