@@ -128,8 +128,9 @@ impl Selector {
         self.labels.iter().all(|requirement| requirement.fits(label(&requirement.key)))
     }
 
-    pub fn matches_fields<'a>(&self, field: &dyn Fn(&str) -> &'a str) -> bool {
-        self.fields.iter().all(|term| (field(&term.path) == term.value) == term.is_equal)
+    /// `values` has the value of each of [`Selector::paths`].
+    pub fn matches_fields<'a>(&self, values: impl Iterator<Item = &'a [u8]>) -> bool {
+        self.fields.iter().zip(values).all(|(term, value)| (value == term.value.as_bytes()) == term.is_equal)
     }
 
     pub fn fits(&self, object: &Value) -> bool {

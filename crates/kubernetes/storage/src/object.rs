@@ -54,8 +54,8 @@ impl Texts {
         })
     }
 
-    fn get(&self, index: usize) -> &str {
-        self.iter().nth(index).and_then(|text| str::from_utf8(text).ok()).unwrap_or_default()
+    fn get(&self, index: usize) -> &[u8] {
+        self.iter().nth(index).unwrap_or_default()
     }
 
     /// The strings alternate between keys and values.
@@ -100,10 +100,23 @@ enum Part {
     Fields,
 }
 
+/// Where an object has the value of a field.
+#[derive(Clone, Copy, Debug)]
+enum Source {
+    /// In its key: the part with this number, counted from the end.
+    Key(usize),
+    /// In [`Part::Fields`], at this index.
+    Field(usize),
+    /// The value is empty.
+    Nowhere,
+}
+
 /// A selector for the objects of a resource in one of its versions.
 #[derive(Clone, Debug)]
 pub struct Selection {
     selector: Selector,
+    /// One for each path of the selector.
+    sources: Vec<Source>,
     /// Identifies the version and the state of the definition, which together determine the fields.
     id: u64,
 }
@@ -113,7 +126,13 @@ impl Selection {
     pub fn new(resource: &Resource, selector: Selector) -> Selection {
         let mut hasher = DefaultHasher::new();
         (&resource.group, &resource.version, &resource.definition).hash(&mut hasher);
-        Selection { selector, id: hasher.finish() << 1 }
+        let source = |path| match path {
+            "metadata.name" => Source::Key(0),
+            "metadata.namespace" if resource.namespaced => Source::Key(1),
+            "metadata.namespace" => Source::Nowhere,
+            path => index_of(resource, path).map_or(Source::Nowhere, Source::Field),
+        };
+        Selection { sources: selector.paths().map(source).collect(), selector, id: hasher.finish() << 1 }
     }
 
     /// The selector.
@@ -135,17 +154,15 @@ impl Selection {
             return Ok(true);
         }
         let part = |part: Part| self.needs(part).then(|| self.part(resource, object, part)).transpose();
-        let mut words = object.key.rsplit(|byte| *byte == b'/').map(String::from_utf8_lossy);
-        let name = words.next().unwrap_or_default();
-        let namespace = words.next().filter(|_| resource.namespaced).unwrap_or_default();
         let fields = part(Part::Fields)?;
-        let field = |path: &str| match (path, &fields) {
-            ("metadata.name", _) => &*name,
-            ("metadata.namespace", _) => &*namespace,
-            (_, Some(fields)) => index_of(resource, path).map_or("", |index| fields.get(index)),
-            (_, None) => "",
+        let value = |source: &Source| match (*source, &fields) {
+            (Source::Key(number), _) => {
+                object.key.rsplit(|byte| *byte == b'/').nth(number).unwrap_or_default()
+            }
+            (Source::Field(index), Some(fields)) => fields.get(index),
+            _ => &[],
         };
-        if !self.selector.matches_fields(&field) {
+        if !self.selector.matches_fields(self.sources.iter().map(value)) {
             return Ok(false);
         }
         let Some(labels) = part(Part::Labels)? else { return Ok(true) };
@@ -173,15 +190,13 @@ impl Selection {
     /// The value of a selectable field.
     pub(crate) fn field(&self, resource: &Resource, object: &Object, path: &str) -> Option<String> {
         let fields = self.part(resource, object, Part::Fields).ok()?;
-        Some(fields.get(index_of(resource, path)?).to_owned())
+        Some(String::from_utf8_lossy(fields.get(index_of(resource, path)?)).into_owned())
     }
 
     fn needs(&self, part: Part) -> bool {
         match part {
             Part::Labels => self.selector.has_labels(),
-            Part::Fields => {
-                self.selector.paths().any(|path| !matches!(path, "metadata.name" | "metadata.namespace"))
-            }
+            Part::Fields => self.sources.iter().any(|source| matches!(source, Source::Field(_))),
         }
     }
 
@@ -193,7 +208,7 @@ impl Selection {
         #[cfg(test)]
         DECODED.set(DECODED.get() + 1);
         let names = match part {
-            Part::Labels => vec!["metadata"],
+            Part::Labels => vec!["metadata.labels"],
             Part::Fields => resource.selectable.iter().flat_map(|field| selector::paths_of(field)).collect(),
         };
         let decoded = codec::glance(resource, crate::raw(object), &names)?;
