@@ -42,6 +42,19 @@ pub(crate) fn cell(template: &str, object: &Value, now: Moment) -> Value {
     (text + rest).into()
 }
 
+/// The paths that [`cell`] reads for a template. `None` if they are not known.
+pub(crate) fn paths(template: &str) -> Option<Vec<&str>> {
+    let mut paths = Vec::new();
+    for placeholder in template.split('{').skip(1) {
+        let mut words = placeholder.trim_start_matches('#').split(['?', '}']).next()?.split(':');
+        match (words.next()?, words.next()) {
+            ("call", Some(name)) => paths.extend(workloads::paths(name)?),
+            (_, Some(path)) | (path, None) => paths.push(path),
+        }
+    }
+    Some(paths)
+}
+
 fn value(placeholder: &str, object: &Value, now: Moment) -> Value {
     let (placeholder, other) = placeholder.split_once('?').unwrap_or((placeholder, ""));
     if let Some(path) = placeholder.strip_prefix('#') {

@@ -1,6 +1,7 @@
 //! Writes a list object by object, so that it needs little more memory than its reply.
 //!
-//! Objects are copied from their stored bytes where possible. Otherwise they are decoded one at a time.
+//! Objects are copied from their stored bytes where possible. Otherwise they are decoded one at a time, as far as the
+//! list shows them.
 
 use bytes::Bytes;
 use kube_json::{Value, json};
@@ -13,7 +14,7 @@ use crate::{
 };
 use kube_model::{
     catalog::{Resource, Schema},
-    codec::{self, envelope_head},
+    codec::{self, Projection, envelope_head},
     object::number,
     protobuf::{encode, put_bytes, put_varint},
     status::{Result, Status},
@@ -32,6 +33,7 @@ pub(crate) struct ListWriter<'r> {
     form: Form,
     /// Whether stored bytes can be copied.
     copies: bool,
+    projection: Projection<'r>,
     pieces: Vec<Bytes>,
     /// The size of all pieces.
     piece_bytes: usize,
@@ -48,7 +50,7 @@ pub(crate) type Shown<'r> = &'r dyn Fn(&Value) -> String;
 impl<'r> ListWriter<'r> {
     pub(crate) fn new(resource: &'r Resource, form: Form, shown: Option<Shown<'r>>) -> ListWriter<'r> {
         let is_plain = form.media == Media::Protobuf || (form.media == Media::Json && !form.pretty);
-        let copies = is_plain && form.view == View::Whole && shown.is_none() && resource.converter.is_none();
+        let copies = is_plain && shown.is_none() && resource.converter.is_none();
         let kept = shown.map(|shown| (shown, String::new()));
         let is_ranked = form.view == View::Table && resource.group == GROUP && resource.plural == SCHEMAS;
         let ranked = is_ranked.then(Vec::new);
@@ -56,6 +58,7 @@ impl<'r> ListWriter<'r> {
             resource,
             form,
             copies,
+            projection: view::projection(resource, form),
             pieces: Vec::new(),
             piece_bytes: 0,
             out: Vec::new(),
@@ -80,18 +83,23 @@ impl<'r> ListWriter<'r> {
         if !std::mem::take(&mut self.is_empty) && self.form.media == Media::Json {
             self.out.push(b',');
         }
-        match &resource.schema {
-            Schema::BuiltIn(id) if self.copies && self.form.media == Media::Protobuf => {
+        match (self.copies.then_some(self.form.view), self.form.media, &resource.schema) {
+            (Some(View::Whole), Media::Protobuf, Schema::BuiltIn(id)) => {
                 put_bytes(&mut self.out, ITEMS, &codec::message(resource, *id, raw)?);
             }
-            Schema::Custom(_) if self.copies => {
+            (Some(View::Whole), _, Schema::Custom(_)) => {
                 codec::put_whole_json(resource, raw, &mut self.out)?;
             }
-            Schema::BuiltIn(id) if self.copies => {
+            (Some(View::Whole), _, Schema::BuiltIn(id)) => {
                 codec::put_json(resource, *id, raw, false, &mut self.out)?;
             }
+            (Some(View::Metadata), Media::Protobuf, Schema::BuiltIn(_))
+                if let Some(message) = codec::metadata_message(resource, raw) =>
+            {
+                put_bytes(&mut self.out, ITEMS, &message);
+            }
             _ => {
-                let object = converted.map_or_else(|| codec::load(resource, raw), Ok)?;
+                let object = converted.map_or_else(|| self.projection.read(raw), Ok)?;
                 let item = view::item(resource, self.form, object);
                 self.write(&item)?;
                 if let Some((shown, items)) = &mut self.kept {
@@ -127,7 +135,7 @@ impl<'r> ListWriter<'r> {
             Media::Protobuf => {
                 let id = match &self.resource.schema {
                     Schema::BuiltIn(id) if self.form.view == View::Whole => *id,
-                    _ => meta_type("PartialObjectMetadata")?,
+                    _ => meta_type(view::METADATA_KIND)?,
                 };
                 put_bytes(&mut self.out, ITEMS, &encode(id, item));
             }

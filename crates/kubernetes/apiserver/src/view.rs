@@ -11,10 +11,30 @@ use crate::{
 use kube_model::{
     catalog::{Column, Resource, Schema},
     clock::Moment,
+    codec::Projection,
     conversion::convert,
     jsonpath,
     release::binary_is_at_least,
 };
+
+/// The kind of an object in [`View::Metadata`].
+pub(crate) const METADATA_KIND: &str = "PartialObjectMetadata";
+/// The cells of its events are those of the core group.
+const EVENTS: &str = "events.k8s.io";
+
+/// Decodes as much of stored objects as a form shows.
+pub(crate) fn projection(resource: &Resource, form: Form) -> Projection<'_> {
+    let has_templates = matches!(resource.schema, Schema::BuiltIn(_)) && resource.group != EVENTS;
+    let of_cells: Option<Vec<Vec<&str>>> = match form.view {
+        View::Metadata => Some(Vec::new()),
+        View::Table if has_templates && form.include != Include::Object => {
+            columns(resource).map(|column| cells::paths(&column.cell)).collect()
+        }
+        View::Table | View::Whole | View::Discovery => None,
+    };
+    let paths = of_cells.map(|paths| paths.into_iter().flatten().chain(["metadata"]).collect());
+    Projection::exact(resource, paths.unwrap_or_default())
+}
 
 /// Converts an object to the form that the client requests.
 pub(crate) fn one(resource: &Resource, form: Form, object: Value, with_columns: bool) -> Value {
@@ -61,9 +81,8 @@ pub(crate) fn item(resource: &Resource, form: Form, mut object: Value) -> Value 
         View::Metadata => metadata(form, object),
         View::Table => {
             let now = Moment::now();
-            // The cells of events are those of the core group.
             let mut shown = Cow::Borrowed(&object);
-            if resource.group == "events.k8s.io" {
+            if resource.group == EVENTS {
                 convert(&resource.kind, &resource.api_version(), "v1", shown.to_mut());
             }
             let cells: Value = columns(resource).map(|column| cell(resource, column, &shown, now)).collect();
@@ -98,14 +117,14 @@ fn columns(resource: &Resource) -> impl Iterator<Item = &Column> {
     })
 }
 
-fn meta_version(form: Form) -> &'static str {
+pub(crate) fn meta_version(form: Form) -> &'static str {
     if form.is_beta { "meta.k8s.io/v1beta1" } else { "meta.k8s.io/v1" }
 }
 
 fn metadata(form: Form, mut object: Value) -> Value {
     let metadata = object.get_mut("metadata").map_or_else(|| json!({}), Value::take);
     Value::from_iter([
-        ("kind", "PartialObjectMetadata".into()),
+        ("kind", METADATA_KIND.into()),
         ("apiVersion", meta_version(form).into()),
         ("metadata", metadata),
     ])
@@ -139,8 +158,84 @@ mod tests {
     use super::*;
     use kube_model::{
         catalog::Catalog,
-        object::{at, text},
+        codec::{self, Raw},
+        object::{at, set, text},
+        protobuf::encode,
+        types::{Kind, TYPES},
     };
+
+    /// A value with all its fields, down to some depth.
+    fn filled(kind: &Kind, name: &str, depth: usize) -> Value {
+        match kind {
+            Kind::Text => name.into(),
+            Kind::Int32 | Kind::Int64 | Kind::IntOrString => name.len().into(),
+            Kind::Bool => true.into(),
+            Kind::Quantity => "2".into(),
+            Kind::Time => "2001-01-01T00:00:00Z".into(),
+            Kind::Embedded => json!({"f:a": {}}),
+            Kind::List(element) => json!([filled(element, name, depth)]),
+            Kind::Map(element) => json!({"storage": filled(element, name, depth)}),
+            Kind::Struct(id) if depth > 0 => {
+                let fields = TYPES.get(*id).fields.iter().filter(|field| !field.inline);
+                fields.map(|field| (field.name, filled(&field.kind, field.name, depth - 1))).collect()
+            }
+            Kind::Struct(_) => json!({}),
+            _ => Value::Null,
+        }
+    }
+
+    #[test]
+    fn a_part_of_an_object_is_shown_as_the_whole() {
+        let catalog = Catalog::built_in();
+        let partial = TYPES.named("meta.v1.PartialObjectMetadata").unwrap();
+        let mut copied = Vec::new();
+        for resource in catalog.groups.iter().flat_map(|group| &group.versions).flat_map(|own| &own.resources)
+        {
+            let Schema::BuiltIn(id) = resource.schema else { continue };
+            let mut object = filled(&Kind::Struct(id), "", 6);
+            set(&mut object, "kind", resource.kind.as_str());
+            set(&mut object, "apiVersion", resource.api_version());
+            if resource.kind == "Pod" {
+                object["spec"]["initContainers"][0]["restartPolicy"] = "Always".into();
+                object["status"]["conditions"][0] = json!({"type": "conditionType", "status": "True"});
+            }
+            // The release that is served does not store all resources.
+            let Ok(bytes) = codec::store(resource, "", &object) else { continue };
+            let raw = Raw::bare(&bytes, 7);
+            let whole = codec::load(resource, raw).unwrap();
+            for (view, include) in [
+                (View::Metadata, Include::None),
+                (View::Table, Include::Metadata),
+                (View::Table, Include::Object),
+            ] {
+                let form = Form { view, include, ..Form::default() };
+                let part = projection(resource, form).read(raw).unwrap();
+                if resource.kind == "Pod" {
+                    assert_eq!(at(&part, "spec.volumes").is_some(), include == Include::Object);
+                }
+                let shown = |object| one(resource, form, object, true).to_string();
+                assert_eq!(shown(part), shown(whole.clone()), "{}", resource.kind);
+            }
+            if let Some(message) = codec::metadata_message(resource, raw) {
+                assert_eq!(message, encode(partial, &whole), "{}", resource.kind);
+                copied.push(resource.kind.as_str());
+            }
+        }
+        assert!(["Pod", "Secret", "Deployment"].iter().all(|kind| copied.contains(kind)), "{copied:?}");
+    }
+
+    #[test]
+    fn metadata_keeps_the_defaults_that_come_from_other_fields() {
+        let catalog = Catalog::built_in();
+        let jobs = catalog.resource("batch", "v1", "jobs").unwrap();
+        let job =
+            json!({"metadata": {"name": "a"}, "spec": {"template": {"metadata": {"labels": {"a": "b"}}}}});
+        let bytes = codec::store(jobs, "", &job).unwrap();
+        let raw = Raw::bare(&bytes, 7);
+        assert_eq!(codec::metadata_message(jobs, raw), None);
+        let part = projection(jobs, Form { view: View::Metadata, ..Form::default() }).read(raw).unwrap();
+        assert_eq!(text(&part, "metadata.labels.a"), "b");
+    }
 
     #[test]
     fn tables() {

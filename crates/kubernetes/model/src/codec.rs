@@ -3,6 +3,7 @@
 mod envelope;
 mod media;
 mod members;
+mod metadata;
 mod projection;
 mod request;
 mod stored;
@@ -14,6 +15,7 @@ use self::envelope::envelope;
 pub use self::{
     envelope::{ENVELOPE_TAIL, envelope_head},
     media::{JSON, Media, PROTOBUF, YAML},
+    metadata::metadata_message,
     projection::{Projection, glance},
     request::{Body, BodyKind, Validation, body_footprint, problems, read_body, shaped},
     stored::{
@@ -23,7 +25,7 @@ pub use self::{
     upgrade::{read_stored, rewrite_stored},
 };
 use crate::{
-    catalog::{Resource, split_api_version},
+    catalog::split_api_version,
     object::text,
     protobuf::{self, put_bytes},
     status::{Result, Status},
@@ -70,8 +72,8 @@ pub fn write_event(media: Media, kind: &str, object: &Value) -> Result<Vec<u8>> 
 }
 
 /// Like [`write_event`], for an object that is already encoded.
-pub fn write_message_event(resource: &Resource, kind: &str, message: &[u8]) -> Result<Vec<u8>> {
-    event_of(kind, &envelope(&resource.kind, &resource.api_version(), message))
+pub fn write_message_event(kind: &str, object_kind: &str, version: &str, message: &[u8]) -> Result<Vec<u8>> {
+    event_of(kind, &envelope(object_kind, version, message))
 }
 
 /// Encodes a watch event in protobuf, with its length as prefix.
@@ -90,7 +92,7 @@ mod tests {
     use kube_json::json;
 
     use super::*;
-    use crate::catalog::{Catalog, Schema};
+    use crate::catalog::{Catalog, Resource, Schema};
 
     fn shape(resource: &Resource, body: Body, validation: Validation) -> Result<(Value, Vec<String>)> {
         BodyKind::of(resource, "").shape(body, validation)

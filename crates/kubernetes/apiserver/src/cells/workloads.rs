@@ -66,6 +66,18 @@ pub(super) fn function(name: &str) -> Option<Function> {
     })
 }
 
+/// The paths that a function reads. They are known only for pods, whose tables are the longest.
+pub(super) fn paths(function: &str) -> Option<&'static [&'static str]> {
+    matches!(function, "podReady" | "podStatus" | "podRestarts" | "podGates").then_some(&[
+        "metadata.deletionTimestamp",
+        "spec.containers.name",
+        "spec.initContainers.name",
+        "spec.initContainers.restartPolicy",
+        "spec.readinessGates",
+        "status",
+    ])
+}
+
 /// A summary of a pod's containers.
 #[derive(Default)]
 struct Pod {

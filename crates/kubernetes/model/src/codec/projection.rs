@@ -26,8 +26,8 @@ pub fn glance(resource: &Resource, raw: Raw<'_>, paths: &[&str]) -> Result<Value
 #[derive(Debug)]
 pub struct Projection<'a> {
     resource: &'a Resource,
-    paths: &'a [&'a str],
-    /// `None` for a custom resource.
+    paths: Vec<&'a str>,
+    /// `None` for a custom resource, and if nothing is left out.
     mask: Option<(TypeId, Mask)>,
 }
 
@@ -36,6 +36,15 @@ impl<'a> Projection<'a> {
         let mask = match resource.schema {
             Schema::BuiltIn(id) => Some((id, Mask::new(id, paths))),
             Schema::Custom(_) => None,
+        };
+        Projection { resource, paths: paths.to_vec(), mask }
+    }
+
+    /// For objects that clients get: `metadata` includes `managedFields`. Without paths, it reads as [`super::load`].
+    pub fn exact(resource: &'a Resource, paths: Vec<&'a str>) -> Projection<'a> {
+        let mask = match resource.schema {
+            Schema::BuiltIn(id) if !paths.is_empty() => Some((id, Mask::exact(id, &paths))),
+            _ => None,
         };
         Projection { resource, paths, mask }
     }
@@ -46,7 +55,9 @@ impl<'a> Projection<'a> {
         let Projection { resource, paths, mask } = self;
         let plain = opened(resource, raw)?;
         let revision = raw.revision;
-        if let (Some((id, mask)), Ok(Some(message))) = (mask, current(resource, &plain)) {
+        if let Some((id, mask)) = mask
+            && let Ok(Some(message)) = current(resource, &plain)
+        {
             let decoded = mask.apply(message).and_then(|part| protobuf::decode(*id, &part));
             let mut object = decoded.map_err(|why| unreadable(resource, &why))?;
             set(&mut object, "metadata.resourceVersion", revision.to_string());

@@ -27,11 +27,17 @@ impl Mask {
     /// `spec.containers.name`. The metadata is kept too, unless a path names a part of it. `managedFields` is always
     /// dropped, because it is often larger than the rest.
     pub fn new(id: TypeId, paths: &[&str]) -> Mask {
-        let mut mask = Mask { named: Vec::new(), keeps_others: paths.is_empty() };
-        paths.iter().for_each(|path| mask.add(id, path));
+        let mut mask = Mask::exact(id, paths);
         if let metadata @ (Keep::Nothing | Keep::All) = mask.entry(METADATA) {
             *metadata = Keep::Part(Mask { named: vec![(OWNERS, Keep::Nothing)], keeps_others: true });
         }
+        mask
+    }
+
+    /// Like [`Mask::new`], without its rules for the metadata.
+    pub(crate) fn exact(id: TypeId, paths: &[&str]) -> Mask {
+        let mut mask = Mask { named: Vec::new(), keeps_others: paths.is_empty() };
+        paths.iter().for_each(|path| mask.add(id, path));
         mask
     }
 

@@ -133,7 +133,8 @@ impl Encoder {
         if self.form.view == View::Whole && converted.is_none() {
             if let (Media::Protobuf, Schema::BuiltIn(id)) = (self.form.media, &resource.schema) {
                 let message = codec::message(resource, *id, raw)?;
-                return codec::write_message_event(resource, kind, &message).map(Bytes::from);
+                return codec::write_message_event(kind, &resource.kind, &resource.api_version(), &message)
+                    .map(Bytes::from);
             }
             // JSON takes about half as much again as protobuf.
             let mut event = Vec::with_capacity(raw.bytes.len() / 2 * 3);
@@ -144,7 +145,14 @@ impl Encoder {
             event.extend_from_slice(b"}\n");
             return Ok(event.into());
         }
-        let mut object = converted.map_or_else(|| codec::load(resource, raw), Ok)?;
+        if let (View::Metadata, Media::Protobuf, Schema::BuiltIn(_)) =
+            (self.form.view, self.form.media, &resource.schema)
+            && let Some(message) = codec::metadata_message(resource, raw)
+        {
+            let version = view::meta_version(self.form);
+            return codec::write_message_event(kind, view::METADATA_KIND, version, &message).map(Bytes::from);
+        }
+        let mut object = converted.map_or_else(|| view::projection(resource, self.form).read(raw), Ok)?;
         set(&mut object, "metadata.resourceVersion", raw.revision.to_string());
         self.event(kind, object)
     }
