@@ -3,7 +3,7 @@
 /// Bytes as text. Control characters and bytes that are not UTF-8 are escaped.
 pub fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) if !text.chars().any(usertext::escape::is_control) => text.to_owned(),
+        Ok(text) if !usertext::escape::has_controls(text) => text.to_owned(),
         _ => bytes.escape_ascii().to_string(),
     }
 }

@@ -7,6 +7,7 @@ mod files;
 pub mod json;
 mod net;
 mod number;
+pub mod printed;
 mod text;
 pub mod url;
 pub mod yaml;

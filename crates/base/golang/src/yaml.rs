@@ -1,7 +1,10 @@
 //! Writes JSON values as YAML. A YAML library is not used, because the output of the commands must stay byte for byte
 //! the same as in earlier releases.
 
+use std::{borrow::Cow, fmt::Write};
+
 use serde_json::Value;
+use usertext::escape;
 
 /// Longer keys must be marked explicitly, with a question mark.
 const IMPLICIT_KEY_MAX: usize = 1024;
@@ -51,10 +54,8 @@ fn put(value: &Value, style: Style, indent: usize, out: &mut String) {
             out.push_str(&scalar(text, style));
             out.push('\n');
         }
-        other => {
-            out.push_str(&other.to_string());
-            out.push('\n');
-        }
+        // Writing to a `String` cannot fail.
+        other => _ = writeln!(out, "{other}"),
     }
 }
 
@@ -74,30 +75,27 @@ fn put_below(value: &Value, style: Style, indent: usize, out: &mut String) {
 }
 
 /// The text without quotes if it can only be read as a string. Otherwise it is quoted as in JSON.
-fn scalar(text: &str, style: Style) -> String {
+fn scalar(text: &str, style: Style) -> Cow<'_, str> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'/');
     let first = text
         .bytes()
         .next()
         .is_some_and(|byte| byte.is_ascii_alphabetic() || (byte == b'/' && style == Style::Kubernetes));
     let words = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
-    if first && text.bytes().all(plain) && !words.contains(&text.to_ascii_lowercase().as_str()) {
-        text.to_owned()
-    } else {
-        Value::from(text).to_string().chars().fold(String::new(), |mut out, sign| {
-            // YAML does not allow these characters, or reads them as line breaks.
-            match sign {
-                '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
-                    out += &format!("\\u{:04x}", u32::from(sign));
-                }
-                _ if style == Style::Commands && usertext::escape::is_control(sign) => {
-                    out += &format!("\\u{:04x}", u32::from(sign));
-                }
-                _ => out.push(sign),
-            }
-            out
-        })
+    if first && text.bytes().all(plain) && !words.iter().any(|word| word.eq_ignore_ascii_case(text)) {
+        return text.into();
     }
+    // Every text is valid JSON.
+    let quoted = serde_json::to_string(text).unwrap_or_default();
+    Cow::Owned(match style {
+        Style::Kubernetes => escape::chosen(quoted, is_forbidden),
+        Style::Commands => escape::chosen(quoted, |sign| is_forbidden(sign) || escape::is_control(sign)),
+    })
+}
+
+/// YAML does not allow these characters, or reads them as line breaks.
+fn is_forbidden(sign: char) -> bool {
+    matches!(sign, '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
 #[cfg(test)]
