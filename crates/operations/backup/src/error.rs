@@ -128,6 +128,5 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 /// Returns a function that adds the path to an I/O error.
 pub(crate) fn file(path: &std::path::Path) -> impl Fn(std::io::Error) -> Error {
-    let path = path.display().to_string();
-    move |source| Error::File { path: path.clone(), source }
+    move |source| Error::File { path: path.display().to_string(), source }
 }

@@ -1,7 +1,7 @@
 //! The versions of some keys in a backup or a snapshot file. Nothing is restored: the oldest full backup is scanned,
 //! and then the deltas, one at a time. A later full backup is read only where no deltas lead up to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use bolt::Db;
 use bytes::Bytes;
@@ -90,7 +90,7 @@ pub struct Position {
     /// The last revision whose changes were reported.
     pub revision: i64,
     /// With their `mod_revision`.
-    keys: BTreeMap<Bytes, i64>,
+    keys: HashMap<Bytes, i64>,
 }
 
 impl Position {
@@ -114,7 +114,7 @@ impl Position {
     /// The keys that exist, with their `mod_revision`.
     #[must_use]
     pub fn keys(&self) -> BTreeMap<Bytes, i64> {
-        self.keys.clone()
+        self.keys.iter().map(|(key, revision)| (key.clone(), *revision)).collect()
     }
 
     /// Notes that a key was deleted at some time up to a revision, and returns the event.

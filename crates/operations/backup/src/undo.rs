@@ -172,12 +172,12 @@ impl Undo<'_> {
             }
             Goal::Revision(revision) => {
                 let copied = Copied::read(self.client, revision, self.ranges()).await?;
-                (OF_CLUSTER.to_owned(), revision, None, Earlier::Copied(copied))
+                (OF_CLUSTER.to_owned(), revision, None, copied.finish())
             }
             Goal::Versions(chosen) => {
                 let mut copied = Copied::default();
                 chosen.read(history, &self.ranges(), &mut |pair| copied.add(&pair)).await?;
-                (OF_DELETIONS.to_owned(), chosen.revision, None, Earlier::Copied(copied))
+                (OF_DELETIONS.to_owned(), chosen.revision, None, copied.finish())
             }
         };
         let live = self.live().header().await?;
@@ -188,21 +188,22 @@ impl Undo<'_> {
             compared += keys;
             report(Progress::Compared(compared));
         };
-        let (mut own_left_out, mut released) = (BTreeSet::new(), Vec::new());
+        let (mut own_left_out, mut released, mut has_objects) = (BTreeSet::new(), Vec::new(), false);
         for prefix in self.disjoint_prefixes() {
             let notes = compare::compare(self, prefix, &earlier, &mut draft, &mut count).await?;
             own_left_out.extend(notes.own_left_out);
+            has_objects |= notes.has_objects;
             if !notes.claims.is_empty() {
                 let claims = notes.claims.iter().map(|(pair, _)| pair);
                 let spared = released::deleted_by_mistake(history, &range_of(prefix), revision, claims).await;
                 let others = notes.claims.iter().filter(|(pair, _)| !spared.contains(&pair.key[..]));
-                released.extend(others.map(|(_, at)| *at));
+                released.extend(others.map(|(_, at)| (*at, Outcome::Leased)));
             }
         }
         let journal = draft.finish()?;
-        released.into_iter().try_for_each(|at| journal.settle(at, Outcome::Leased))?;
+        journal.settle(&released)?;
         let mut changes = Changes::new(earlier, journal);
-        (changes.time, changes.own_left_out) = (time, own_left_out);
+        (changes.time, changes.own_left_out, changes.may_have_objects) = (time, own_left_out, has_objects);
         Ok(changes)
     }
 
@@ -300,11 +301,11 @@ impl Undo<'_> {
                 let mut copied = Copied::default();
                 earlier::read_rows(history, &self.ranges(), revision, rows, &mut |pair| copied.add(&pair))
                     .await?;
-                return Ok(Changes::new(Earlier::Copied(copied), journal));
+                return Ok(Changes::new(copied.finish(), journal));
             }
             (None, OF_CLUSTER) => {
                 let copied = Copied::read(self.client, revision, self.ranges()).await?;
-                return Ok(Changes::new(Earlier::Copied(copied), journal));
+                return Ok(Changes::new(copied.finish(), journal));
             }
             (Some(snapshot @ Source::Snapshot(_)), OF_SNAPSHOT) => snapshot.clone(),
             (Some(Source::Backup { target, .. }), name) if origin(&journal.header) == Origin::Backup => {

@@ -72,10 +72,25 @@ pub async fn write<T, E: From<Error>>(
     groups: impl IntoIterator<Item = Result<(T, Group), E>>,
     mut settle: impl FnMut(T, Outcome) -> Result<(), E>,
 ) -> Result<(), E> {
+    write_noting_batches(client, groups, |all| {
+        all.into_iter().try_for_each(|(tag, outcome)| settle(tag, outcome))
+    })
+    .await
+}
+
+/// Like [`write`], but `settle` gets the groups of a transaction together, in their order.
+///
+/// # Errors
+/// As [`write`].
+pub async fn write_noting_batches<T, E: From<Error>>(
+    client: &Client,
+    groups: impl IntoIterator<Item = Result<(T, Group), E>>,
+    mut settle: impl FnMut(Vec<(T, Outcome)>) -> Result<(), E>,
+) -> Result<(), E> {
     let mut queue = Queue::new(groups.into_iter(), |(_, group): &(T, Group)| transaction::size(group));
     while let Some(batch) = queue.next()? {
         let groups: Vec<&Group> = batch.iter().map(|(_, group)| group).collect();
-        let outcomes = match commit(client, transaction::request(&groups)).await {
+        let outcomes = match commit(client, &groups).await {
             Ok(true) => vec![Some(Outcome::Written); groups.len()],
             Ok(false) => transaction::judge(&groups, &current(client, &groups).await?),
             Err(error) => match (error.reason(), &groups[..]) {
@@ -90,13 +105,14 @@ pub async fn write<T, E: From<Error>>(
                 }
             },
         };
-        let mut unsettled = Vec::new();
+        let (mut settled, mut unsettled) = (Vec::with_capacity(batch.len()), Vec::new());
         for ((tag, group), outcome) in batch.into_iter().zip(outcomes) {
             match outcome {
-                Some(outcome) => settle(tag, outcome)?,
+                Some(outcome) => settled.push((tag, outcome)),
                 None => unsettled.push((tag, group)),
             }
         }
+        settle(settled)?;
         queue.repeat(unsettled);
     }
     Ok(())
@@ -169,16 +185,16 @@ async fn current(client: &Client, groups: &[&Group]) -> Result<BTreeMap<Bytes, K
 }
 
 /// Sends a transaction, and waits while a write rate refuses it. Returns whether its comparisons held.
-async fn commit(client: &Client, request: pb::TxnRequest) -> Result<bool, Error> {
+async fn commit(client: &Client, groups: &[&Group]) -> Result<bool, Error> {
     for _ in 0..RATE_RETRIES {
-        match client.txn_repeatable(request.clone()).await {
+        match client.txn_repeatable(transaction::request(groups)).await {
             Err(error) if error.reason() == Some(Reason::WriteRateExceeded) => {
                 tokio::time::sleep(RATE_PAUSE).await;
             }
             reply => return Ok(reply?.succeeded),
         }
     }
-    Ok(client.txn_repeatable(request).await?.succeeded)
+    Ok(client.txn_repeatable(transaction::request(groups)).await?.succeeded)
 }
 
 #[cfg(test)]

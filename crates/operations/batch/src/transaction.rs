@@ -30,11 +30,14 @@ pub(crate) fn request(groups: &[&Group]) -> pb::TxnRequest {
         ..Default::default()
     };
     let mut request = pb::TxnRequest::default();
+    request.compare.reserve(groups.len());
+    request.success.reserve(groups.len());
+    let has_required = groups.iter().any(|group| !group.requires.is_empty());
     let mut will_exist = BTreeSet::new();
     for group in groups {
         for Write { key, value, lease, shown } in &group.writes {
             request.compare.push(compare(key, CompareResult::Equal, *shown));
-            will_exist.extend(value.as_ref().map(|_| key));
+            will_exist.extend((has_required && value.is_some()).then_some(key));
             let (key, lease) = (key.clone(), *lease);
             let operation = match value.clone() {
                 Some(value) => {

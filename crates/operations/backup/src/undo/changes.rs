@@ -2,18 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use batch::{Read, Write};
+use batch::Write;
 use bytes::Bytes;
-use client::Client;
+use client::{Client, Pages};
 use keyspace::Own;
-use proto::mvccpb::KeyValue;
+use proto::{etcdserverpb as pb, mvccpb::KeyValue};
 
 use super::{
-    Action, Outcome,
+    Action, Outcome, Undo,
+    compare::after,
     earlier::Earlier,
     journal::{Entry, Journal},
 };
 use crate::{Time, error::Result};
+
+/// Number of written keys that are verified together, and of the names in one reply.
+const VERIFIED_KEYS: usize = 2000;
 
 /// A key that differs.
 #[derive(Clone, Debug)]
@@ -43,6 +47,8 @@ pub struct Changes {
     pub time: Option<Time>,
     /// The kinds of Mainstay's own keys that differ, and that only a prefix of their own would undo.
     pub own_left_out: BTreeSet<Own>,
+    /// Only a comparison shows that there are none.
+    pub(super) may_have_objects: bool,
     earlier: Earlier,
     journal: Journal,
     /// The keys of the objects that were taken out, by the positions of their entries. The journal does not store this,
@@ -57,6 +63,7 @@ impl Changes {
             revision,
             time: None,
             own_left_out: BTreeSet::new(),
+            may_have_objects: true,
             earlier,
             journal,
             objects: BTreeMap::new(),
@@ -87,6 +94,9 @@ impl Changes {
     /// # Errors
     /// `File` and `Damaged`.
     pub fn take_objects(&mut self, is_object: &dyn Fn(&[u8], &[u8]) -> bool) -> Result<Vec<Pending>> {
+        if !self.may_have_objects {
+            return Ok(Vec::new());
+        }
         let (mut objects, mut taken) = (BTreeMap::new(), Vec::new());
         for entry in self.entries(|entry| entry.outcome == Outcome::Pending && entry.action != Action::Delete)
         {
@@ -106,12 +116,12 @@ impl Changes {
     /// # Errors
     /// `File`.
     pub fn keep_objects(&self, shown: &BTreeSet<&Bytes>) -> Result<()> {
-        let mut others = self.objects.iter().filter(|(_, key)| !shown.contains(key));
-        others.try_for_each(|(at, _)| self.journal.settle(*at, Outcome::Void))
+        let others = self.objects.iter().filter(|(_, key)| !shown.contains(key));
+        self.journal.settle(&Vec::from_iter(others.map(|(at, _)| (*at, Outcome::Void))))
     }
 
     fn change_of(&self, Entry { action, outcome, row, key, .. }: Entry) -> Result<Change> {
-        let key = if key.is_empty() { self.earlier.pair(&key, row)?.key } else { key };
+        let key = if key.is_empty() { self.earlier.key(row)? } else { key };
         Ok(Change { key, action, outcome })
     }
 
@@ -140,11 +150,12 @@ impl Changes {
     /// `Cluster`, `File` and `Damaged`. The undo can be resumed after any of them, or if the future is dropped.
     pub async fn write(&self, client: &Client, report: &mut dyn FnMut()) -> Result<()> {
         let groups = self.writes().map(|write| write.map(|(at, write)| (at, write.into())));
-        let settle = |at, outcome: batch::Outcome| {
-            report();
-            self.journal.settle(at, outcome.into())
+        let settle = |outcomes: Vec<(u64, batch::Outcome)>| {
+            outcomes.iter().for_each(|_| report());
+            self.journal
+                .settle(&Vec::from_iter(outcomes.into_iter().map(|(at, outcome)| (at, outcome.into()))))
         };
-        batch::write(client, groups, settle).await
+        batch::write_noting_batches(client, groups, settle).await
     }
 
     /// Reads the keys that [`Changes::write`] has written, and calls `lost` for each that is missing again, or that
@@ -152,21 +163,31 @@ impl Changes {
     ///
     /// # Errors
     /// `Cluster`, `File` and `Damaged`.
-    pub async fn verify(&self, client: &Client, lost: &mut dyn FnMut(&[u8])) -> Result<()> {
-        // A key with a lease may end at any time.
-        let reads =
-            self.entries(|entry| entry.outcome == Outcome::Written && entry.lease == 0).map(|entry| {
-                let change = self.change_of(entry?)?;
-                let key = Bytes::copy_from_slice(&change.key);
-                Ok(((key.clone(), change.action), Read { key, value_bytes: None }))
-            });
-        let check = |(key, action): (Bytes, Action), live: Option<KeyValue>| {
-            if live.is_none() != (action == Action::Delete) {
-                lost(&key);
-            }
-            Ok(())
+    pub async fn verify(&self, undo: &Undo<'_>, lost: &mut dyn FnMut(&[u8])) -> Result<()> {
+        let ranges = undo.ranges();
+        // The user may lack the right to read what lies between two prefixes.
+        let are_together = |one: &Change, next: &Change| {
+            ranges.iter().any(|range| range.contains(&one.key) && range.contains(&next.key))
         };
-        batch::read(client, reads, check).await
+        // A key with a lease may end at any time.
+        let written = self.entries(|entry| entry.outcome == Outcome::Written && entry.lease == 0);
+        let mut written = written.map(|entry| {
+            // The key would keep its value in memory.
+            self.change_of(entry?).map(|change| Change { key: Bytes::copy_from_slice(&change.key), ..change })
+        });
+        loop {
+            let some = written.by_ref().take(VERIFIED_KEYS).collect::<Result<Vec<_>>>()?;
+            if some.is_empty() {
+                return Ok(());
+            }
+            for changes in some.chunk_by(are_together) {
+                for (change, exists) in changes.iter().zip(existing(undo.client, changes).await?) {
+                    if exists == (change.action == Action::Delete) {
+                        lost(&change.key);
+                    }
+                }
+            }
+        }
     }
 
     /// Removes the stored journal.
@@ -176,6 +197,25 @@ impl Changes {
     pub fn finish(self) -> Result<()> {
         self.journal.remove()
     }
+}
+
+/// Whether each of some sorted keys exists. Listing their range costs far less than a read for each, and never more than
+/// the comparison has.
+async fn existing(client: &Client, changes: &[Change]) -> Result<Vec<bool>> {
+    let mut exists = vec![false; changes.len()];
+    let (Some(first), Some(last)) = (changes.first(), changes.last()) else { return Ok(exists) };
+    let (key, range_end) = (first.key.clone(), after(&last.key));
+    let names = pb::RangeRequest { key, range_end, keys_only: true, ..Default::default() };
+    let (mut pages, mut next) = (Pages::new(names, VERIFIED_KEYS as i64), 0);
+    while let Some(request) = pages.request() {
+        for live in pages.hear(client.range(request).await?) {
+            next += changes[next..].iter().take_while(|change| change.key < live.key).count();
+            if changes.get(next).is_some_and(|change| change.key == live.key) {
+                exists[next] = true;
+            }
+        }
+    }
+    Ok(exists)
 }
 
 impl From<batch::Outcome> for Outcome {

@@ -43,6 +43,8 @@ pub(super) struct Notes {
     pub(super) own_left_out: BTreeSet<Own>,
     /// The deleted keys whose lease still lives, without their values, and the positions of their entries.
     pub(super) claims: Vec<(KeyValue, u64)>,
+    /// Whether an entry is an object of Kubernetes.
+    pub(super) has_objects: bool,
 }
 
 /// Adds all differences below a prefix to the journal, in the order of their keys. Calls `count` with the number of keys
@@ -82,11 +84,11 @@ pub(super) async fn compare(
         let largest = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).max().unwrap_or(1);
         limit = (PAGE_BYTES / largest.max(1)).clamp(1, PAGE_KEYS_MAX.min(2 * limit));
 
-        let mut keys: BTreeMap<Bytes, (Option<Old>, Option<KeyValue>)> = BTreeMap::new();
-        for Row { key, at, .. } in rows {
-            let old = Old { row: at, pair: earlier.pair(&key, at)?, has_expired: false };
-            keys.insert(key, (Some(old), None));
-        }
+        let olds = rows.into_iter().map(|Row { key, at, .. }| {
+            let old = Old { row: at, pair: earlier.pair(&[], at)?, has_expired: false };
+            Ok((key, (Some(old), None)))
+        });
+        let mut keys: BTreeMap<Bytes, (Option<Old>, Option<KeyValue>)> = olds.collect::<Result<_>>()?;
         for pair in page.kvs {
             let both = keys.entry(pair.key.clone()).or_default();
             both.1 = Some(pair);
@@ -123,6 +125,7 @@ pub(super) async fn compare(
             if is_object && old.is_none() {
                 entry.outcome = Outcome::Stays;
             }
+            notes.has_objects |= is_object;
             let at = journal.add(&entry)?;
             let is_claim = live.is_none() && entry.lease != 0 && entry.outcome == Outcome::Pending;
             if let Some(pair) = old.filter(|_| is_claim && !with_claims) {

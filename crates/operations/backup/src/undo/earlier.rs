@@ -1,6 +1,6 @@
 //! The keys of the earlier state, from a backup, from the cluster's own history, or from before some deletions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use client::{Client, Pages, Reason};
@@ -38,8 +38,16 @@ pub(super) struct Row {
 #[derive(Default)]
 pub(super) struct Copied {
     pairs: Spill,
-    rows: BTreeMap<Bytes, Revision>,
-    spans: BTreeMap<Revision, Spilled>,
+    /// [`Copied::finish`] sorts them by their keys.
+    slots: Vec<Slot>,
+    /// The index of each row's slot.
+    indexes: HashMap<Revision, usize>,
+}
+
+struct Slot {
+    key: Bytes,
+    row: Revision,
+    span: Spilled,
 }
 
 impl Earlier {
@@ -52,23 +60,28 @@ impl Earlier {
                 .map(|(key, at, bytes)| Row { key: Bytes::copy_from_slice(key), at, bytes })
                 .collect(),
             Earlier::Copied(copied) => {
-                let rows = copied.rows.range(range.key.clone()..);
-                let inside = rows.take_while(|(key, _)| range.contains(key)).take(limit);
-                inside
-                    .map(|(key, at)| Row { key: key.clone(), at: *at, bytes: copied.spans[at].len })
-                    .collect()
+                let rest = &copied.slots[copied.slots.partition_point(|slot| slot.key < range.key)..];
+                let inside = rest.iter().take_while(|slot| range.contains(&slot.key)).take(limit);
+                inside.map(|slot| Row { key: slot.key.clone(), at: slot.row, bytes: slot.span.len }).collect()
             }
         }
     }
 
-    /// A key with its value. A journal of release 1.1 has the key of a copy, and no row.
+    /// The key of a row.
+    pub(super) fn key(&self, row: Revision) -> Result<Bytes> {
+        match self {
+            Earlier::Stored(state) => Ok(state.pair(row)?.key),
+            Earlier::Copied(copied) => Ok(copied.slot(&[], row)?.key.clone()),
+        }
+    }
+
+    /// A key with its value. `key` is empty, except in a journal of release 1.1, which has no rows for a copy.
     pub(super) fn pair(&self, key: &[u8], row: Revision) -> Result<KeyValue> {
         let copied = match self {
             Earlier::Stored(state) => return state.pair(row),
             Earlier::Copied(copied) => copied,
         };
-        let span = copied.spans.get(copied.rows.get(key).unwrap_or(&row)).ok_or_else(lacking)?;
-        KeyValue::decode(Bytes::from(copied.pairs.read(*span)?)).map_err(|_| lacking())
+        KeyValue::decode(Bytes::from(copied.pairs.read(copied.slot(key, row)?.span)?)).map_err(|_| lacking())
     }
 }
 
@@ -100,10 +113,22 @@ impl Copied {
     }
 
     pub(super) fn add(&mut self, pair: &KeyValue) -> Result<()> {
-        let row = row_of(&pair.key, pair.mod_revision);
-        self.rows.insert(Bytes::copy_from_slice(&pair.key), row);
-        self.spans.insert(row, self.pairs.push(&pair.encode_to_vec())?);
+        let (key, row) = (Bytes::copy_from_slice(&pair.key), row_of(&pair.key, pair.mod_revision));
+        self.slots.push(Slot { key, row, span: self.pairs.push(&pair.encode_to_vec())? });
         Ok(())
+    }
+
+    /// Each key must have been added once.
+    pub(super) fn finish(mut self) -> Earlier {
+        self.slots.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        self.indexes = self.slots.iter().map(|slot| slot.row).zip(0..self.slots.len()).collect();
+        Earlier::Copied(self)
+    }
+
+    fn slot(&self, key: &[u8], row: Revision) -> Result<&Slot> {
+        let by_key = (!key.is_empty()).then(|| self.slots.binary_search_by(|slot| slot.key[..].cmp(key)));
+        let index = by_key.and_then(|found| found.ok()).or_else(|| self.indexes.get(&row).copied());
+        Ok(&self.slots[index.ok_or_else(lacking)?])
     }
 }
 
@@ -118,32 +143,51 @@ impl Chosen {
         ranges: &[KeyRange],
         visit: &mut dyn FnMut(KeyValue) -> Result<()>,
     ) -> std::result::Result<(), H::Error> {
-        let rows = self.keys.values().map(|taken| row_of(&taken.key, taken.version)).collect();
-        read_rows(history, ranges, self.revision, rows, visit).await
+        let mut versions: HashMap<&[u8], i64> =
+            self.keys.values().map(|taken| (&taken.key[..], taken.version)).collect();
+        let count = versions.len();
+        let is_wanted = |pair: &KeyValue| {
+            versions.get(&pair.key[..]) == Some(&pair.mod_revision)
+                && versions.remove(&pair.key[..]).is_some()
+        };
+        read_versions(history, ranges, self.revision, count, is_wanted, visit).await
     }
 }
 
-/// Finds versions that were the newest of their keys at a revision, or came later.
+/// Finds the versions that a journal names.
 pub(super) async fn read_rows<H: History>(
     history: &mut H,
     ranges: &[KeyRange],
     revision: i64,
-    mut rows: BTreeSet<Revision>,
+    mut rows: HashSet<Revision>,
+    visit: &mut dyn FnMut(KeyValue) -> Result<()>,
+) -> std::result::Result<(), H::Error> {
+    let count = rows.len();
+    let is_wanted = |pair: &KeyValue| rows.remove(&row_of(&pair.key, pair.mod_revision));
+    read_versions(history, ranges, revision, count, is_wanted, visit).await
+}
+
+/// Finds a number of versions that were the newest of their keys at a revision, or came later. `is_wanted` accepts each
+/// of them only once.
+async fn read_versions<H: History>(
+    history: &mut H,
+    ranges: &[KeyRange],
+    revision: i64,
+    mut missing: usize,
+    mut is_wanted: impl FnMut(&KeyValue) -> bool,
     visit: &mut dyn FnMut(KeyValue) -> Result<()>,
 ) -> std::result::Result<(), H::Error> {
     for range in ranges {
         let mut hear = |event| match event {
-            Event::Version(version)
-                if version.change == Change::Written
-                    && rows.remove(&row_of(&version.pair.key, version.pair.mod_revision)) =>
-            {
+            Event::Version(version) if version.change == Change::Written && is_wanted(&version.pair) => {
+                missing -= 1;
                 Ok(visit(version.pair)?)
             }
             _ => Ok(()),
         };
         history.read(range, Since::Revision(revision + 1), &mut hear).await?;
     }
-    if rows.is_empty() { Ok(()) } else { Err(lacking().into()) }
+    if missing == 0 { Ok(()) } else { Err(lacking().into()) }
 }
 
 /// Explains why the cluster has refused to read at a revision.

@@ -9,7 +9,7 @@
 
 use std::{
     fs::{self, File, TryLockError},
-    io::{self, BufReader, BufWriter, ErrorKind, Read, Write},
+    io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read, Write},
     os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
 };
@@ -41,6 +41,8 @@ pub(super) const OUTCOMES: [Outcome; 9] = [
 const HEADER_BYTES: usize = 256;
 /// Length of an entry without its key.
 const ENTRY_BYTES: usize = 2 + 5 * 8;
+/// Size of a read or a write of entries.
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// What was compared.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -103,7 +105,8 @@ impl Draft {
         if let Some(sealing) = self.sealing.as_ref().filter(|_| !key.is_empty()) {
             sealing.seal(self.at, &mut key)?;
         }
-        let mut bytes = vec![entry.outcome as u8, entry.action as u8];
+        let mut bytes = Vec::with_capacity(ENTRY_BYTES + key.len());
+        bytes.extend([entry.outcome as u8, entry.action as u8]);
         for number in [entry.shown, entry.row.main, entry.row.sub, entry.lease, key.len() as i64] {
             bytes.extend(number.to_be_bytes());
         }
@@ -155,7 +158,7 @@ impl Journal {
         let (sealing, stored) = key.map(Sealing::new).transpose()?.unzip();
         let beginning = [vec![0; HEADER_BYTES], stored.unwrap_or_default()].concat();
         header.data_key_bytes = (beginning.len() - HEADER_BYTES) as u64;
-        let mut buffered = BufWriter::new(private.unnamed()?);
+        let mut buffered = BufWriter::with_capacity(BUFFER_BYTES, private.unnamed()?);
         buffered.write_all(&beginning).map_err(file(&path))?;
         Ok(Draft { file: buffered, path, header, sealing, at: beginning.len() as u64 })
     }
@@ -218,38 +221,49 @@ impl Journal {
         if self.is_kept { fs::remove_file(&self.path).map_err(file(&self.path)) } else { Ok(()) }
     }
 
-    /// Records the outcome of the entry at a position.
-    pub(super) fn settle(&self, at: u64, outcome: Outcome) -> Result<()> {
-        self.file.write_all_at(&[outcome as u8], at).map_err(file(&self.path))
+    /// Records the outcomes of the entries at some positions. The bytes between them are written as they were, so a
+    /// write that is cut short damages nothing.
+    pub(super) fn settle(&self, outcomes: &[(u64, Outcome)]) -> Result<()> {
+        let block = |at: &u64| at / BUFFER_BYTES as u64;
+        for run in outcomes.chunk_by(|(one, _), (next, _)| one < next && block(one) == block(next)) {
+            let (first, last) = (run[0].0, run[run.len() - 1].0);
+            let mut bytes = vec![0; (last - first) as usize + 1];
+            self.file.read_exact_at(&mut bytes, first).map_err(file(&self.path))?;
+            run.iter().for_each(|(at, outcome)| bytes[(at - first) as usize] = *outcome as u8);
+            self.file.write_all_at(&bytes, first).map_err(file(&self.path))?;
+        }
+        Ok(())
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = Result<Entry>> {
         let mut at = self.header.data_key_bytes.saturating_add(HEADER_BYTES as u64);
-        let mut reader = BufReader::new(Positioned { file: &self.file, at });
+        let mut reader = BufReader::with_capacity(BUFFER_BYTES, Positioned { file: &self.file, at });
         std::iter::from_fn(move || self.read(&mut reader, &mut at).transpose())
     }
 
     /// Reads the entry at `position`, and advances `position` to the next entry.
-    fn read(&self, reader: &mut impl Read, position: &mut u64) -> Result<Option<Entry>> {
+    fn read(&self, reader: &mut impl BufRead, position: &mut u64) -> Result<Option<Entry>> {
         let at = *position;
-        let mut next = |length: u64| {
-            let mut bytes = Vec::new();
-            reader.take(length).read_to_end(&mut bytes).map(|_| bytes).map_err(file(&self.path))
+        let failed = |error: io::Error| match error.kind() {
+            ErrorKind::UnexpectedEof => damaged(&self.path),
+            _ => file(&self.path)(error),
         };
-        let fixed = next(ENTRY_BYTES as u64)?;
-        let Some(([outcome, action], numbers)) = fixed.split_first_chunk() else {
-            return if fixed.is_empty() { Ok(None) } else { Err(damaged(&self.path)) };
-        };
-        let numbers: Vec<i64> =
-            numbers.as_chunks().0.iter().map(|bytes| i64::from_be_bytes(*bytes)).collect();
+        if reader.fill_buf().map_err(failed)?.is_empty() {
+            return Ok(None);
+        }
+        let mut fixed = [0; ENTRY_BYTES];
+        reader.read_exact(&mut fixed).map_err(failed)?;
+        let [outcome, action, numbers @ ..] = &fixed;
+        let numbers: [i64; 5] = std::array::from_fn(|index| i64::from_be_bytes(numbers.as_chunks().0[index]));
         let outcome = OUTCOMES.get(usize::from(*outcome));
         let action = ACTIONS.get(usize::from(*action));
-        let (Some(&outcome), Some(&action), &[shown, main @ (0..), sub @ (0..), lease, length @ (0..)]) =
-            (outcome, action, &numbers[..])
+        let (Some(&outcome), Some(&action), [shown, main @ (0..), sub @ (0..), lease, length @ (0..)]) =
+            (outcome, action, numbers)
         else {
             return Err(damaged(&self.path));
         };
-        let key = next(length.unsigned_abs())?;
+        let mut key = Vec::new();
+        reader.take(length.unsigned_abs()).read_to_end(&mut key).map_err(failed)?;
         if key.len() as i64 != length {
             return Err(damaged(&self.path));
         }
@@ -317,12 +331,16 @@ mod tests {
         first.keep().unwrap();
         assert!(open().err().unwrap().to_string().contains("is running"));
         assert!(journal(&private).keep().unwrap_err().to_string().contains("is running"));
-        first.settle(first.entries().nth(3).unwrap().unwrap().at, Outcome::Conflict).unwrap();
+        let at = |index| first.entries().nth(index).unwrap().unwrap().at;
+        first
+            .settle(&[(at(3), Outcome::Conflict), (at(6), Outcome::Void), (at(0), Outcome::Written)])
+            .unwrap();
         drop(first);
 
         let again = open().unwrap().unwrap();
         let mut expected = entries();
-        expected[3].outcome = Outcome::Conflict;
+        (expected[3].outcome, expected[6].outcome) = (Outcome::Conflict, Outcome::Void);
+        expected[0].outcome = Outcome::Written;
         assert_eq!(
             again.entries().map(|entry| Entry { at: 0, ..entry.unwrap() }).collect::<Vec<_>>(),
             expected

@@ -203,7 +203,7 @@ impl Run<'_> {
         let Run { request, undo, server, .. } = self;
         let (context, flags) = (request.context, &request.context.flags);
         let store = Store { client: undo.client, prefixes: undo.prefixes };
-        let mut findings = server.check(&self.needs(&listing)?, store).await?;
+        let mut findings = server.check(&self.needs(&listing), store).await?;
         if findings.has_refusals() {
             self.kubernetes.refuse(&mut listing.objects, undo.actions, &mut findings)?;
         }
@@ -240,7 +240,7 @@ impl Run<'_> {
         if is_question && flags.get(flag::YES) {
             output::eprint_text(&format!("{summary}\n"));
         } else if is_question {
-            server.confirm(&self.needs(&listing)?, store, &findings).await?;
+            server.confirm(&self.needs(&listing), store, &findings).await?;
         }
         if flags.get(flag::RESTART) {
             undo.abandon().await?;
@@ -253,13 +253,13 @@ impl Run<'_> {
         Ok(Some((listing, goal)))
     }
 
-    fn needs(&self, listing: &Listing) -> Done<Needs> {
+    /// Only objects have needs, and they have been taken out of the differences of keys.
+    fn needs(&self, listing: &Listing) -> Needs {
         let mut needs = Needs::default();
-        for write in writes(listing) {
-            let write = write?;
+        for write in listing.objects.puts() {
             write.value.iter().for_each(|value| self.server.add(&mut needs, &write.key, value));
         }
-        Ok(needs)
+        needs
     }
 
     /// The dependents that lie outside the selection, and the command that brings them back.
@@ -299,7 +299,7 @@ impl Run<'_> {
             written.map_err(|failed| self.unfinished(failed, &target))?;
             let verify = async {
                 if let Some(changes) = &listing.changes {
-                    changes.verify(client, &mut |key| lost.push(shown(key))).await?;
+                    changes.verify(&self.undo, &mut |key| lost.push(shown(key))).await?;
                 }
                 self.kubernetes.verify(&listing.objects, client, &mut |name| lost.push(name)).await
             };
