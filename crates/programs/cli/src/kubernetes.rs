@@ -82,11 +82,13 @@ impl Decoded {
         match self {
             Decoded::Object(object) => usertext::escape::controls(objects::yaml(object)),
             Decoded::Unreadable(why) => format!("# an object of {} bytes, {why}\n", value.len()),
-            Decoded::Other if str::from_utf8(value).is_err() => format!("{}\n", shown(value)),
-            Decoded::Other => {
-                let lines = value.strip_suffix(b"\n").unwrap_or(value).split(|byte| *byte == b'\n');
-                lines.map(|line| format!("{}\n", shown(line))).collect()
-            }
+            Decoded::Other => match str::from_utf8(value) {
+                Ok(text) => {
+                    let lines = text.strip_suffix('\n').unwrap_or(text).split('\n');
+                    lines.map(|line| shown(line.as_bytes()) + "\n").collect()
+                }
+                Err(_) => shown(value) + "\n",
+            },
         }
     }
 

@@ -10,7 +10,7 @@ use crate::{
     context::Context,
     fail::{Done, Failed},
     flag,
-    output::shown,
+    output::{Format, shown},
     table::Row,
 };
 
@@ -55,6 +55,20 @@ pub(crate) fn lease_id(text: &str) -> Done<i64> {
 
 /// A key-value pair as a row. With `keys_only`, the value is omitted.
 pub(crate) fn row(kv: &KeyValue, keys_only: bool) -> Row {
+    Row { fields: fields(kv, keys_only), cells: cells(kv, keys_only), tone: None }
+}
+
+/// The half of [`row`] that a format prints.
+pub(crate) fn row_in(format: Format, kv: &KeyValue, keys_only: bool) -> Row {
+    match format {
+        Format::Json | Format::Jsonl | Format::Yaml => {
+            Row { fields: fields(kv, keys_only), ..Row::default() }
+        }
+        Format::Plain | Format::Table | Format::Name => Row { cells: cells(kv, keys_only), ..Row::default() },
+    }
+}
+
+fn fields(kv: &KeyValue, keys_only: bool) -> Map<String, Value> {
     let mut fields = Map::new();
     put_bytes(&mut fields, "key", &kv.key);
     if !keys_only {
@@ -66,15 +80,12 @@ pub(crate) fn row(kv: &KeyValue, keys_only: bool) -> Row {
     if kv.lease != 0 {
         fields.insert("lease".into(), json!(lease_text(kv.lease)));
     }
+    fields
+}
+
+fn cells(kv: &KeyValue, keys_only: bool) -> Vec<String> {
     let value = if keys_only { String::new() } else { shown(&kv.value) };
-    let cells = vec![
-        shown(&kv.key),
-        value,
-        kv.mod_revision.to_string(),
-        kv.version.to_string(),
-        lease_text(kv.lease),
-    ];
-    Row { fields, cells, tone: None }
+    vec![shown(&kv.key), value, kv.mod_revision.to_string(), kv.version.to_string(), lease_text(kv.lease)]
 }
 
 /// The key or range of keys that a command line selects.

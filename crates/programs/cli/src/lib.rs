@@ -190,7 +190,7 @@ fn end(done: fail::Done) -> ExitCode {
 }
 
 fn end_for(cluster: &Cluster, done: fail::Done) -> ExitCode {
-    match done {
+    match done.and(output::flush()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
             output::eprint_text(&failed.render(cluster));

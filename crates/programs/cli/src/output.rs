@@ -2,7 +2,10 @@
 
 mod long_list;
 
-use std::io::{self, Write};
+use std::{
+    cell::RefCell,
+    io::{self, BufWriter, IsTerminal, Stdout, Write},
+};
 
 use cmdline::words;
 use serde_json::Value;
@@ -14,6 +17,16 @@ use crate::{
 
 pub(crate) use self::long_list::LongList;
 pub(crate) use cmdline::text::{shown, size};
+pub(crate) use golang::printed::document;
+
+/// How much a file or a pipe gets in one write.
+const QUEUED_MAX: usize = 64 << 10;
+
+thread_local! {
+    /// A terminal gets each text at once.
+    static OUT: RefCell<BufWriter<Stdout>> =
+        RefCell::new(BufWriter::with_capacity(if io::stdout().is_terminal() { 0 } else { QUEUED_MAX }, io::stdout()));
+}
 
 /// An output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,19 +67,14 @@ impl Format {
 /// # Errors
 /// See [`say`].
 pub(crate) fn rows(format: Format, heads: &[&str], rows: Vec<Row>) -> Done {
-    let text = match format {
-        Format::Plain | Format::Table => return table_part(format, heads, &rows, &mut Vec::new()),
-        Format::Json => {
-            let all = rows.into_iter().map(|row| Value::Object(row.fields)).collect();
-            document(&Value::Array(all))
+    match format {
+        Format::Plain | Format::Table => table_part(format, heads, &rows, &mut Vec::new()),
+        _ => {
+            let mut list = LongList::new(format, heads);
+            rows.into_iter().try_for_each(|row| list.add(row))?;
+            list.finish()
         }
-        Format::Yaml => golang::yaml::write(
-            &rows.into_iter().map(|row| Value::Object(row.fields)).collect(),
-            golang::yaml::Style::Commands,
-        ),
-        Format::Jsonl | Format::Name => rows.iter().map(|row| line(format, row)).collect(),
-    };
-    say(text)
+    }
 }
 
 /// Prints the next rows of a long table; see [`table::write_part`].
@@ -83,32 +91,38 @@ pub(crate) fn table_part(format: Format, heads: &[&str], rows: &[Row], widths: &
 /// # Errors
 /// See [`say`].
 pub(crate) fn one(format: Format, row: Row, plain: impl AsRef<[u8]>) -> Done {
+    queue_one(format, row, plain).and_then(|()| flush())
+}
+
+/// Like [`one`], for one of many rows; see [`queue`].
+///
+/// # Errors
+/// See [`say`].
+pub(crate) fn queue_one(format: Format, row: Row, plain: impl AsRef<[u8]>) -> Done {
     match format {
-        Format::Plain | Format::Table => say(plain),
-        Format::Json => say(document(&Value::Object(row.fields))),
-        Format::Yaml => say(format!(
-            "---\n{}",
-            golang::yaml::write(&Value::Object(row.fields), golang::yaml::Style::Commands)
-        )),
-        Format::Jsonl | Format::Name => say(line(format, &row)),
+        Format::Plain | Format::Table => queue(plain),
+        Format::Json => queue(document(&Value::Object(row.fields))),
+        Format::Yaml => queue(format!("---\n{}", yaml(&Value::Object(row.fields)))),
+        Format::Jsonl | Format::Name => queue(line(format, row)),
     }
 }
 
-fn line(format: Format, row: &Row) -> String {
+fn line(format: Format, row: Row) -> String {
     match format {
         Format::Name => format!("{}\n", row.cells.first().map_or("", String::as_str)),
-        _ => usertext::escape::controls(format!("{}\n", Value::Object(row.fields.clone()))),
+        _ => golang::printed::line(&Value::Object(row.fields)),
     }
 }
 
-/// An indented JSON document.
-pub(crate) fn document(value: &Value) -> String {
-    usertext::escape::controls(format!("{value:#}\n"))
+fn yaml(value: &Value) -> String {
+    golang::yaml::write(value, golang::yaml::Style::Commands)
 }
 
 /// The lines of a text, each after four spaces.
 pub(crate) fn indented(text: &str) -> String {
-    text.lines().map(|line| format!("    {line}\n")).collect()
+    let mut lines = String::with_capacity(text.len() + "    \n".len());
+    text.lines().for_each(|line| lines.extend(["    ", line, "\n"]));
+    lines
 }
 
 /// An argument as one word of a command that the user may paste into a shell.
@@ -121,17 +135,38 @@ pub(crate) fn quoted(word: &str) -> String {
 /// # Errors
 /// When standard output cannot be written. The error has no text if it is a closed pipe.
 pub(crate) fn say(text: impl AsRef<[u8]>) -> Done {
-    let mut out = io::stdout().lock();
-    out.write_all(&crate::secrets::filtered(text.as_ref())).and_then(|()| out.flush()).map_err(|error| {
-        match error.kind() {
-            io::ErrorKind::BrokenPipe => Failed::quietly(CLOSED_PIPE),
-            _ => Failed::new(format!("cannot write to standard output: {error}")),
-        }
-    })
+    queue(text).and_then(|()| flush())
+}
+
+/// Like [`say`], for one of many texts. It may be held back until [`flush`], other output, or the end of the command.
+///
+/// # Errors
+/// See [`say`].
+pub(crate) fn queue(text: impl AsRef<[u8]>) -> Done {
+    OUT.with_borrow_mut(|out| out.write_all(&crate::secrets::filtered(text.as_ref()))).map_err(unwritten)
+}
+
+/// Writes what is queued. A command must call this before it waits for something that may never happen.
+///
+/// # Errors
+/// See [`say`].
+pub(crate) fn flush() -> Done {
+    OUT.with_borrow_mut(Write::flush).map_err(unwritten)
+}
+
+fn unwritten(error: io::Error) -> Failed {
+    match error.kind() {
+        io::ErrorKind::BrokenPipe => Failed::quietly(CLOSED_PIPE),
+        _ => Failed::new(format!("cannot write to standard output: {error}")),
+    }
 }
 
 /// Writes to standard error, and ignores errors.
 pub(crate) fn eprint_text(text: &str) {
+    // Both may lead to the same file. After an error the texts stay queued, so the next flush reports it.
+    if OUT.with_borrow(|out| !out.buffer().is_empty()) {
+        let _ = flush();
+    }
     let _ = io::stderr().write_all(&words::to_bytes(&usertext::secret::scrub(text)));
 }
 

@@ -1,7 +1,10 @@
 //! Tables without borders, so that other tools can process them. On a terminal, they are coloured and fitted to its
 //! width.
 
-use std::io::{self, IsTerminal};
+use std::{
+    borrow::Cow,
+    io::{self, IsTerminal},
+};
 
 use cmdline::text::shown;
 use serde_json::{Map, Value};
@@ -115,7 +118,7 @@ pub(crate) fn write_part(heads: &[&str], rows: &[Row], screen: Screen, widths: &
     let mut add = |cells: &[&str], tone: Option<(usize, Tone)>| {
         let last = cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
         for (at, (cell, width)) in cells[..last].iter().zip(widths.iter()).enumerate() {
-            let cell = cut(cell, if screen.width.is_some() { *width } else { usize::MAX });
+            let cell = if screen.width.is_some() { cut(cell, *width) } else { Cow::Borrowed(*cell) };
             let blanks = if at + 1 == last { 0 } else { width.saturating_sub(cell.chars().count()) + GAP };
             match tone {
                 Some((column, tone)) if column == at => text.push_str(&screen.paint(&cell, tone)),
@@ -147,15 +150,15 @@ fn fit(widths: &mut [usize], room: usize) {
     }
 }
 
-fn cut(cell: &str, width: usize) -> String {
+fn cut(cell: &str, width: usize) -> Cow<'_, str> {
     if cell.chars().count() <= width {
-        return cell.to_owned();
+        return cell.into();
     }
     cell.chars().take(width.saturating_sub(1)).chain(['\u{2026}']).collect()
 }
 
 /// A row: its fields for JSON and YAML, and its cells for tables. Control characters in cells are escaped.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Row {
     pub(crate) fields: Map<String, Value>,
     pub(crate) cells: Vec<String>,

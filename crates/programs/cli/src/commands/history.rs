@@ -6,7 +6,7 @@ mod indent;
 mod objects;
 mod timeline;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use advice::mainstay;
 use backup::{
@@ -110,15 +110,18 @@ fn check_selection(context: &Context) -> Done {
 
 /// Adds the time of a change to the fields of its row, and returns it as text.
 fn put_time(row: &mut Row, when: When) -> String {
+    row.fields.extend(match when {
+        When::At(time) => Some(("time".into(), json!(time.to_string()))),
+        When::Before(time) => Some(("before".into(), json!(time.to_string()))),
+        When::Unknown => None,
+    });
+    time_text(when)
+}
+
+fn time_text(when: When) -> String {
     match when {
-        When::At(time) => {
-            row.fields.insert("time".into(), json!(time.to_string()));
-            time.to_string()
-        }
-        When::Before(time) => {
-            row.fields.insert("before".into(), json!(time.to_string()));
-            format!("before {time}")
-        }
+        When::At(time) => time.to_string(),
+        When::Before(time) => format!("before {time}"),
         When::Unknown => String::new(),
     }
 }
@@ -157,7 +160,7 @@ struct Printer {
     /// `None` if no values are shown.
     viewer: Option<Viewer>,
     /// The last version of each key that exists, as text.
-    texts: BTreeMap<Bytes, String>,
+    texts: HashMap<Bytes, String>,
     lineage: Option<String>,
     /// A gap that is not printed yet, because the next one may continue it.
     gap: Option<(i64, i64)>,
@@ -179,7 +182,7 @@ impl Printer {
             is_past: false,
             objects,
             viewer: (!context.flags.get(flag::KEYS_ONLY)).then(|| Viewer::new(context)).transpose()?,
-            texts: BTreeMap::new(),
+            texts: HashMap::new(),
             lineage: None,
             gap: None,
             has_gaps: false,
@@ -202,7 +205,8 @@ impl Printer {
                     output::eprint_text(&format!("the lineage {name} begins\n"));
                 }
             }
-            Event::Reached(_) => {}
+            // The next object of a backup may take long.
+            Event::Reached(_) => output::flush()?,
         }
         Ok(())
     }
@@ -260,29 +264,29 @@ impl Printer {
             (Change::Written, _) => "changed",
             (Change::Deleted | Change::Vanished, _) => "deleted",
         };
-        let mut row = decoded.map_or_else(|| kv::row(pair, true), |decoded| decoded.row(pair));
+        let or_earlier = if *change == Change::Vanished { " or earlier" } else { "" };
+        let (key, revision) = (shown(&pair.key), pair.mod_revision);
+        if self.format == Format::Plain {
+            let time = time_text(*when);
+            let comma = if time.is_empty() { "" } else { ", " };
+            output::queue(format!("{what}  {key}  at revision {revision}{or_earlier}{comma}{time}\n"))?;
+            let Some(text) = text else { return Ok(()) };
+            return output::queue(indented(&before.map(|before| difference(&before, &text)).unwrap_or(text)));
+        }
+        let mut row = match decoded {
+            None => kv::row_in(self.format, pair, true),
+            Some(Decoded::Other) => kv::row_in(self.format, pair, false),
+            Some(decoded) => decoded.row(pair),
+        };
         row.fields.insert("event".into(), json!(what));
         row.fields.extend(self.lineage.clone().map(|name| ("lineage".into(), json!(name))));
-        let time = put_time(&mut row, *when);
-        let mut revision = pair.mod_revision.to_string();
-        if *change == Change::Vanished {
-            row.fields.insert("or_earlier".into(), json!(true));
-            revision.push_str(" or earlier");
+        row.fields.extend((*change == Change::Vanished).then(|| ("or_earlier".into(), json!(true))));
+        row.cells = vec![key, what.to_owned(), format!("{revision}{or_earlier}"), put_time(&mut row, *when)];
+        if matches!(self.format, Format::Jsonl | Format::Name) {
+            return output::queue_one(self.format, row, "");
         }
-        let comma = if time.is_empty() { "" } else { ", " };
-        let head = format!("{what}  {}  at revision {revision}{comma}{time}\n", shown(&pair.key));
-        row.cells = vec![shown(&pair.key), what.to_owned(), revision, time];
-        match self.format {
-            Format::Plain | Format::Jsonl | Format::Name => {
-                let below =
-                    text.map(|text| before.map_or_else(|| text.clone(), |before| difference(&before, &text)));
-                output::one(self.format, row, head + &indented(&below.unwrap_or_default()))
-            }
-            Format::Table | Format::Json | Format::Yaml => {
-                self.rows.push(row);
-                Ok(())
-            }
-        }
+        self.rows.push(row);
+        Ok(())
     }
 
     fn finish(mut self, span: &Span, has_source: bool) -> Done {

@@ -67,25 +67,27 @@ pub(crate) async fn get(context: Context) -> Done {
             for pair in pairs {
                 let decoded = viewer.as_mut().map(|viewer| viewer.view(&pair));
                 let row = || {
-                    decoded.as_ref().map_or_else(|| kv::row(&pair, keys_only), |decoded| decoded.row(&pair))
+                    decoded.as_ref().map_or_else(
+                        || kv::row_in(context.format, &pair, keys_only),
+                        |decoded| decoded.row(&pair),
+                    )
                 };
                 match context.format {
                     Format::Plain if let Some(decoded) = &decoded => {
                         let head =
                             if bare { String::new() } else { format!("---\n# {}\n", shown(&pair.key)) };
-                        output::say(head + &decoded.text(&pair.value))?;
+                        output::queue(head + &decoded.text(&pair.value))?;
                     }
                     Format::Plain if is_raw => output::say(&pair.value)?,
                     Format::Plain if bare => {
                         output::say(plain_value(&pair.value, std::io::stdout().is_terminal()))?;
                     }
-                    Format::Plain if keys_only => output::say(format!("{}\n", shown(&pair.key)))?,
-
-                    Format::Jsonl | Format::Name => output::one(context.format, row(), "")?,
+                    Format::Plain if keys_only => output::queue(shown(&pair.key) + "\n")?,
+                    Format::Jsonl | Format::Name => output::queue_one(context.format, row(), "")?,
                     _ => list.add(row())?,
                 }
             }
-            Ok(())
+            output::flush()
         },
     )
     .await?;

@@ -11,7 +11,7 @@ use batch::{Outcome, Read, Write};
 use client::Client;
 use keyspace::{Class, Included, Own, Selection};
 use proto::{etcdserverpb as pb, mvccpb::KeyValue};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::file::{Input, Wanted};
 use crate::{
@@ -44,7 +44,6 @@ pub(crate) async fn export(context: Context) -> Done {
     let mut progress = None;
     let mut count = 0;
     let revision = kv::pages(&client, request, 0, |pairs, total| {
-        let mut text = String::new();
         for pair in &pairs {
             let class = Class::of(&pair.key, pair.lease != 0);
             if !class.is_included(|rules| rules.export, selection) {
@@ -52,14 +51,12 @@ pub(crate) async fn export(context: Context) -> Done {
                 continue;
             }
             count += 1;
-            let row = kv::row(pair, false);
-            text.push_str(&usertext::escape::controls(format!("{}\n", Value::Object(row.fields))));
+            output::queue_one(Format::Jsonl, kv::row_in(Format::Jsonl, pair, false), "")?;
         }
-
         progress
             .get_or_insert_with(|| Progress::beside_output(usize::try_from(total).unwrap_or(0)))
             .add(pairs.len());
-        output::say(text)
+        output::flush()
     })
     .await?;
     drop(progress);
@@ -145,8 +142,8 @@ pub(crate) async fn import(context: Context) -> Done {
 fn list_planned<'a>(format: Format, mut keys: impl Iterator<Item = (&'a [u8], bool)>) -> Done {
     let action = |is_new: bool| if is_new { "new" } else { "changed" };
     if format == Format::Plain {
-        return keys
-            .try_for_each(|(key, is_new)| output::say(format!("{}  {}\n", action(is_new), shown(key))));
+        keys.try_for_each(|(key, is_new)| output::queue(format!("{}  {}\n", action(is_new), shown(key))))?;
+        return output::flush();
     }
     let mut list = LongList::new(format, &["KEY", "ACTION"]);
     for (key, is_new) in keys {

@@ -11,7 +11,7 @@ use crate::{
     flag,
     kubernetes::Viewer,
     kv::{self, Span},
-    output::{self, shown},
+    output::{self, Format, shown},
 };
 
 pub(crate) async fn run(context: Context) -> Done {
@@ -40,23 +40,28 @@ pub(crate) async fn run(context: Context) -> Done {
                 (false, _) => "changed",
             };
             let decoded = viewer.as_mut().filter(|_| !deleted).map(|viewer| viewer.view(pair));
-            let mut row =
-                decoded.as_ref().map_or_else(|| kv::row(pair, keys_only || deleted), |own| own.row(pair));
-            row.fields.insert("event".into(), json!(what));
-            let value = if keys_only || deleted || decoded.is_some() {
-                String::new()
+            if matches!(context.format, Format::Plain | Format::Table) {
+                let value = if keys_only || deleted || decoded.is_some() {
+                    String::new()
+                } else {
+                    format!(" = {}", shown(&pair.value))
+                };
+                let below =
+                    decoded.map(|decoded| output::indented(&decoded.text(&pair.value))).unwrap_or_default();
+                let (key, revision) = (shown(&pair.key), pair.mod_revision);
+                output::queue(format!("{what}  {key}{value}  at revision {revision}\n{below}"))?;
             } else {
-                format!(" = {}", shown(&pair.value))
-            };
-            let plain = format!("{what}  {}{value}  at revision {}\n", shown(&pair.key), pair.mod_revision);
-            let below =
-                decoded.map(|decoded| output::indented(&decoded.text(&pair.value))).unwrap_or_default();
-            output::one(context.format, row, plain + &below)?;
+                let stored = || kv::row_in(context.format, pair, keys_only || deleted);
+                let mut row = decoded.map_or_else(stored, |own| own.row(pair));
+                row.fields.insert("event".into(), json!(what));
+                output::queue_one(context.format, row, "")?;
+            }
             seen += 1;
             if seen == count {
                 return Ok(());
             }
         }
+        output::flush()?;
         if reply.canceled {
             let what = match reply.compact_revision {
                 0 => format!("the server has canceled the watch: {}", reply.cancel_reason),

@@ -2,68 +2,84 @@
 
 use serde_json::Value;
 
-use super::{Format, document, rows, say, table_part};
+use super::{Format, document, line, say, table_part, yaml};
 use crate::{fail::Done, table::Row};
 
-/// A part is printed when it has this many rows, or this many bytes in its cells.
+/// A part is printed when it has this many rows, or this many bytes in its cells or its text.
 const PART_ROWS: usize = 10_000;
 const PART_BYTES: usize = 8 << 20;
+/// The end of an array that has elements.
+const JSON_END: &str = "\n]\n";
 
-/// Prints what [`rows`] would, in parts. Only the columns of a table may differ: they grow from part to part.
-pub(crate) struct LongList {
+/// Prints rows in parts. The columns of a table grow from part to part.
+pub(crate) struct LongList<'a> {
     format: Format,
-    heads: &'static [&'static str],
+    heads: &'a [&'a str],
+    /// The part of a table, whose rows wait for the widths of the columns.
     part: Vec<Row>,
     bytes: usize,
     widths: Vec<usize>,
-    has_begun: bool,
+    /// The part in another format.
+    text: String,
+    /// The number of rows in the part.
+    rows: usize,
+    is_empty: bool,
 }
 
-impl LongList {
-    pub(crate) fn new(format: Format, heads: &'static [&'static str]) -> LongList {
-        LongList { format, heads, part: Vec::new(), bytes: 0, widths: Vec::new(), has_begun: false }
+impl<'a> LongList<'a> {
+    pub(crate) fn new(format: Format, heads: &'a [&'a str]) -> LongList<'a> {
+        let (part, widths, text) = Default::default();
+        LongList { format, heads, part, bytes: 0, widths, text, rows: 0, is_empty: true }
     }
 
     pub(crate) fn add(&mut self, row: Row) -> Done {
         // Before the row is added, so that the last part is never empty.
-        if self.part.len() >= PART_ROWS || self.bytes >= PART_BYTES {
-            self.print(false)?;
+        if self.rows >= PART_ROWS || self.bytes + self.text.len() >= PART_BYTES {
+            self.print()?;
         }
-        self.bytes += row.cells.iter().map(String::len).sum::<usize>();
-        self.part.push(row);
+        let alone = |row: Row| Value::Array(vec![Value::Object(row.fields)]);
+        match self.format {
+            Format::Plain | Format::Table => {
+                self.bytes += row.cells.iter().map(String::len).sum::<usize>();
+                self.part.push(row);
+            }
+            Format::Json => {
+                let array = document(&alone(row));
+                self.text.push(if self.is_empty { '[' } else { ',' });
+                self.text.push_str(&array["[".len()..array.len() - JSON_END.len()]);
+            }
+            Format::Yaml => self.text.push_str(&yaml(&alone(row))),
+            Format::Jsonl | Format::Name => self.text.push_str(&line(self.format, row)),
+        }
+        (self.rows, self.is_empty) = (self.rows + 1, false);
         Ok(())
     }
 
     pub(crate) fn finish(mut self) -> Done {
-        self.print(true)
+        self.close();
+        self.print()
     }
 
-    fn print(&mut self, is_last: bool) -> Done {
-        let part = std::mem::take(&mut self.part);
-        let is_first = !std::mem::replace(&mut self.has_begun, true);
-        self.bytes = 0;
-        match self.format {
-            Format::Plain | Format::Table => table_part(self.format, self.heads, &part, &mut self.widths),
-            Format::Json => say(json_part(
-                &part.into_iter().map(|row| Value::Object(row.fields)).collect(),
-                is_first,
-                is_last,
-            )),
-            Format::Yaml | Format::Jsonl | Format::Name => rows(self.format, self.heads, part),
-        }
+    fn close(&mut self) {
+        self.text.push_str(match self.format {
+            Format::Json | Format::Yaml if self.is_empty => "[]\n",
+            Format::Json => JSON_END,
+            _ => "",
+        });
     }
-}
 
-/// Some elements of an array, as they stand in its document.
-fn json_part(elements: &Value, is_first: bool, is_last: bool) -> String {
-    let mut text = document(elements);
-    if !is_first {
-        text.replace_range(..1, ",");
+    fn print(&mut self) -> Done {
+        let printed = match self.format {
+            Format::Plain | Format::Table => {
+                table_part(self.format, self.heads, &self.part, &mut self.widths)
+            }
+            _ => say(&self.text),
+        };
+        self.part.clear();
+        self.text.clear();
+        (self.rows, self.bytes) = (0, 0);
+        printed
     }
-    if !is_last {
-        text.truncate(text.len() - "\n]\n".len());
-    }
-    text
 }
 
 #[cfg(test)]
@@ -73,11 +89,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_make_the_whole_document() {
-        let all = ["one", "two\n\n", "]\n"].map(|value| json!({"key": "k", "value": value}));
-        let parts = all.iter().enumerate().map(|(at, one)| json_part(&json!([one]), at == 0, at == 2));
-        assert_eq!(parts.collect::<String>(), document(&json!(all)));
-        let yaml = |list: Value| golang::yaml::write(&list, golang::yaml::Style::Commands);
-        assert_eq!(all.iter().map(|one| yaml(json!([one]))).collect::<String>(), yaml(json!(all)));
+    fn the_rows_make_the_whole_document() {
+        let values = ["one", "two\n\n", "]\n"];
+        for values in [&values[..0], &values[..1], &values] {
+            let all = values.iter().map(|value| json!({"key": "k", "value": value})).collect();
+            for (format, whole) in [(Format::Json, document(&all)), (Format::Yaml, yaml(&all))] {
+                let mut list = LongList::new(format, &[]);
+                for value in values {
+                    list.add(Row::new([("key", json!("k")), ("value", json!(value))], Vec::new())).unwrap();
+                }
+                list.close();
+                assert_eq!(list.text, whole);
+            }
+        }
     }
 }

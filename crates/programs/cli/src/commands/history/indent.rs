@@ -11,31 +11,36 @@ pub(super) fn json(value: &[u8]) -> Option<String> {
         return None;
     }
     serde_json::from_str::<serde::de::IgnoredAny>(text).ok()?;
-    let mut lines = String::new();
-    let (mut depth, mut last) = (0, ' ');
+    // A string is copied in one piece. Outside of strings, valid JSON is ASCII.
+    let (mut lines, mut copied) = (String::with_capacity(2 * text.len()), 0);
+    let (mut depth, mut last) = (0, b' ');
     let (mut is_quoted, mut is_escaped) = (false, false);
-    for c in text.chars() {
+    for (at, &byte) in text.as_bytes().iter().enumerate() {
         if is_quoted {
-            is_quoted = is_escaped || c != '"';
-            is_escaped = !is_escaped && c == '\\';
-        } else if c.is_ascii_whitespace() {
+            is_quoted = is_escaped || byte != b'"';
+            is_escaped = !is_escaped && byte == b'\\';
             continue;
-        } else {
-            let (has_opened, closes) = (matches!(last, '{' | '['), matches!(c, '}' | ']'));
-            depth = depth + usize::from(has_opened) - usize::from(closes);
-            if depth > DEPTH_MAX {
-                return None;
-            }
-            if has_opened != closes || last == ',' {
-                lines.push('\n');
-                lines.extend(std::iter::repeat_n("  ", depth));
-            } else if last == ':' {
-                lines.push(' ');
-            }
-            (is_quoted, last) = (c == '"', c);
         }
-        lines.push(c);
+        lines.push_str(&text[copied..at]);
+        copied = at;
+        if byte.is_ascii_whitespace() {
+            copied += 1;
+            continue;
+        }
+        let (has_opened, closes) = (matches!(last, b'{' | b'['), matches!(byte, b'}' | b']'));
+        depth = depth + usize::from(has_opened) - usize::from(closes);
+        if depth > DEPTH_MAX {
+            return None;
+        }
+        if has_opened != closes || last == b',' {
+            lines.push('\n');
+            lines.extend(std::iter::repeat_n("  ", depth));
+        } else if last == b':' {
+            lines.push(' ');
+        }
+        (is_quoted, last) = (byte == b'"', byte);
     }
+    lines.push_str(&text[copied..]);
     Some(usertext::escape::controls(lines + "\n"))
 }
 

@@ -23,6 +23,9 @@ use crate::{
 /// Maximum length of a line. A value of 1.5 MiB in base64 fits.
 const LINE_BYTES: u64 = 16 << 20;
 
+/// Size of a read from the input.
+const READ_BYTES: usize = 256 << 10;
+
 /// The fields of a pair in the output of `kv export`, `get`, `watch` and `history`.
 const FIELDS: [&str; 12] = [
     "key",
@@ -72,21 +75,23 @@ pub(super) fn read(path: &str) -> Done<Input> {
                 .map_err(|error| Failed::new(format!("{path} cannot be read: {error}")))?,
         ),
     };
-    let all = read_documents(BufReader::new(encoding::utf8_input(input))).map_err(|reason| {
-        Failed::new(reason)
-            .next(advice!("lines as `{}` writes them; nothing was imported", mainstay!("kv export")))
-    })?;
+    let all = read_documents(BufReader::with_capacity(READ_BYTES, encoding::utf8_input(input))).map_err(
+        |reason| {
+            Failed::new(reason)
+                .next(advice!("lines as `{}` writes them; nothing was imported", mainstay!("kv export")))
+        },
+    )?;
     without_repetitions(all)
 }
 
 /// Reads JSON lines or multi-line documents, such as the output of `mainstay get -o json` and `jq`.
 fn read_documents(mut input: impl BufRead) -> Result<Input, String> {
     let mut all = Input::default();
-    let mut number = 0;
+    let (mut number, mut line) = (0, String::new());
     loop {
         number += 1;
         let wrong = |reason: String| format!("line {number}: {reason}");
-        let mut line = String::new();
+        line.clear();
         let mut limited = Read::take(&mut input, LINE_BYTES);
         if limited.read_line(&mut line).map_err(|error| wrong(error.to_string()))? == 0 {
             return Ok(all);
@@ -151,9 +156,11 @@ fn from_etcdctl(pair: &Value, all: &mut Input) -> Result<(), String> {
 }
 
 fn from_fields(fields: &Map<String, Value>, all: &mut Input) -> Result<(), String> {
-    let is_twice = |name: &&str| fields.contains_key(*name) && fields.contains_key(&format!("{name}_base64"));
-    if let Some(name) = ["key", "value"].into_iter().find(is_twice) {
-        return Err(format!("it has both \"{name}\" and \"{name}_base64\""));
+    let is_twice = |names: &[&str; 2]| names.iter().all(|name| fields.contains_key(*name));
+    if let Some([encoded, name]) =
+        [["key_base64", "key"], ["value_base64", "value"]].into_iter().find(is_twice)
+    {
+        return Err(format!("it has both \"{name}\" and \"{encoded}\""));
     }
     let key = kv::take_bytes(fields, "key").ok_or("there is no \"key\"")??;
     let value = kv::take_bytes(fields, "value").ok_or("there is no \"value\"")??;
@@ -196,24 +203,22 @@ fn add<'a>(
 
 /// # Errors
 /// When a key has two different values, because either could be correct.
-fn without_repetitions(Input { pairs: all, values }: Input) -> Done<Input> {
-    // The position of each key in `kept`.
-    let mut seen: HashMap<Vec<u8>, usize> = HashMap::new();
-    let mut kept: Vec<Wanted> = Vec::with_capacity(all.len());
-    for pair in all {
-        match seen.get(&pair.key) {
-            None => {
-                seen.insert(pair.key.clone(), kept.len());
-                kept.push(pair);
-            }
-            Some(index) if values.read(kept[*index].value)? == values.read(pair.value)? => {}
-            Some(_) => {
-                let what = format!("the key {:?} appears twice, with different values", shown(&pair.key));
-                return Err(Failed::new(what).next("remove one of them; nothing was imported"));
-            }
+fn without_repetitions(Input { mut pairs, values }: Input) -> Done<Input> {
+    let mut seen: HashMap<&[u8], Spilled> = HashMap::with_capacity(pairs.len());
+    let mut is_first = Vec::with_capacity(pairs.len());
+    for pair in &pairs {
+        let before = seen.insert(&pair.key, pair.value);
+        if let Some(before) = before
+            && values.read(before)? != values.read(pair.value)?
+        {
+            let what = format!("the key {:?} appears twice, with different values", shown(&pair.key));
+            return Err(Failed::new(what).next("remove one of them; nothing was imported"));
         }
+        is_first.push(before.is_none());
     }
-    Ok(Input { pairs: kept, values })
+    let mut is_first = is_first.into_iter();
+    pairs.retain(|_| is_first.next() == Some(true));
+    Ok(Input { pairs, values })
 }
 
 #[cfg(test)]

@@ -262,7 +262,8 @@ impl Listing {
             Format::Plain | Format::Table => self.plain(totals, is_dry),
             Format::Json => self.document(totals),
             Format::Jsonl | Format::Yaml | Format::Name => {
-                self.lines().try_for_each(|line| output::one(format, line?.row(), ""))
+                self.lines().try_for_each(|line| output::queue_one(format, line?.row(), ""))?;
+                output::flush()
             }
         }
     }
@@ -273,12 +274,12 @@ impl Listing {
             let line = line?;
             let is_missed = line.sort == Sort::Failed || line.sort == Sort::Blocked && is_by_key;
             if is_missed || is_dry && line.sort != Sort::Written {
-                output::say(line.text())?;
+                output::queue(line.text())?;
             }
         }
         let ([back, changed, deleted], written) = (totals.each(Sort::Written), totals.with(Sort::Written));
         output::say(match (is_by_key, self.count(back)) {
-            _ if is_dry => return Ok(()),
+            _ if is_dry => String::new(),
             (true, _) if written + totals.skipped() == 0 => format!("nothing to write for {}\n", self.title),
             (true, back) => format!("{back} brought back, {changed} changed back, {deleted} deleted\n"),
             (false, _) if written == 0 => format!("nothing written for revision {}\n", self.revision),
@@ -301,7 +302,7 @@ impl Listing {
         output::say(format!("{{\n{head}  \"{list}\": ["))?;
         for (at, line) in self.lines().enumerate() {
             let comma = if at == 0 { "" } else { "," };
-            output::say(usertext::escape::controls(format!(
+            output::queue(usertext::escape::controls(format!(
                 "{comma}\n    {}",
                 Value::Object(line?.row().fields)
             )))?;
