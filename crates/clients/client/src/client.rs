@@ -36,6 +36,9 @@ impl Client {
     /// # Errors
     /// Returns `Endpoint` or `Tls`. A failed login returns the same errors as any other call.
     pub async fn open(settings: &Settings) -> Result<Client, Error> {
+        if let Some(client) = settings.reused.find(settings) {
+            return Ok(client);
+        }
         let raw = raw::Client::new(settings.to_raw()).map_err(|error| match error {
             BadEndpoint::Endpoint { endpoint, reason } => Error::Endpoint { endpoint, reason },
             BadEndpoint::Tls(text) => Error::Tls(text),
@@ -45,6 +48,7 @@ impl Client {
             let logged_in = tokio::time::timeout(settings.dial_timeout, client.raw.log_in()).await;
             logged_in.map_err(|_| Error::TimeUp(client.trouble()))??;
         }
+        settings.reused.keep(&client);
         Ok(client)
     }
 

@@ -4,8 +4,10 @@ use std::{fmt, path::PathBuf, time::Duration};
 
 use mainstay_client::raw::{Options, Silence};
 
+use crate::Reused;
+
 /// The TLS settings.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tls {
     /// The file with trusted authorities (PEM); `None` for those of the operating system.
     pub ca: Option<PathBuf>,
@@ -37,7 +39,7 @@ impl Tls {
 }
 
 /// The settings for connecting to a cluster. Their `{:?}` output contains no password and no token.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct Settings {
     /// `http://HOST:PORT`, `https://HOST:PORT`, `HOST:PORT`, `unix://FILE` or `unixs://FILE`.
     pub endpoints: Vec<String>,
@@ -66,6 +68,8 @@ pub struct Settings {
     pub request_bytes_max: usize,
     /// Maximum size of replies in bytes.
     pub reply_bytes_max: usize,
+    /// See [`Reuse`](crate::Reuse).
+    pub reused: Reused,
 }
 
 impl fmt::Debug for Settings {
@@ -95,6 +99,7 @@ impl Default for Settings {
             keepalive_while_idle: false,
             request_bytes_max: i32::MAX as usize,
             reply_bytes_max: i32::MAX as usize,
+            reused: Reused::default(),
         }
     }
 }

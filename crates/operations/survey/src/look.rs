@@ -2,7 +2,7 @@
 
 use advice::{Advice, advice, mainstay};
 use backup::Writers;
-use client::{Client, Settings};
+use client::{Client, Reuse, Settings};
 use doctor::{Action, Cause, Finding, Kind, Quorum, Seen, Step, Weight, states};
 use proto::etcdserverpb as pb;
 
@@ -49,6 +49,9 @@ impl Survey {
     /// # Errors
     /// If the caller is refused. That no member answers is a result.
     pub async fn take(settings: &Settings, http_endpoints: &str) -> Result<Survey, client::Error> {
+        // Each member is asked several questions, and a connection costs more than a question.
+        let reuse = Reuse::default();
+        let settings = &reuse.settings(settings);
         let (client, mut seen) = match roll::call(settings).await {
             Err(failed) if failed.is_unanswered() => {
                 let seen = roll::of_endpoints(settings).await;

@@ -182,6 +182,7 @@ impl Context {
             keepalive_while_idle: false,
             request_bytes_max: limit(flag::MAX_REQUEST_BYTES, defaults.request_bytes_max),
             reply_bytes_max: limit(flag::MAX_RECV_BYTES, defaults.reply_bytes_max),
+            ..defaults
         };
         let send = self.flags.get(flag::MAX_REQUEST_BYTES);
         let receive = self.flags.get(flag::MAX_RECV_BYTES);
