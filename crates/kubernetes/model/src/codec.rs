@@ -1,5 +1,6 @@
 //! Decodes and encodes objects, for clients and for the store.
 
+mod compressed;
 mod envelope;
 mod media;
 mod members;
@@ -13,6 +14,7 @@ use kube_json::Value;
 
 use self::envelope::envelope;
 pub use self::{
+    compressed::{decompressed, is_compressed},
     envelope::{ENVELOPE_TAIL, envelope_head},
     media::{JSON, Media, PROTOBUF, YAML},
     metadata::metadata_message,

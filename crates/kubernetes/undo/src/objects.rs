@@ -53,6 +53,7 @@ pub(crate) fn release_of(name: &str) -> Option<&str> {
 
 /// `None` if a value is encrypted, damaged, or of an unknown kind.
 pub(crate) fn decode(value: &[u8]) -> Option<Value> {
+    let value = &*codec::decompressed(value).ok()?;
     if value.starts_with(PROTOBUF) {
         codec::read_stored(value).ok()
     } else {
@@ -65,11 +66,13 @@ pub(crate) fn kind_of(owner: &Value) -> (&str, &str) {
     (split_api_version(text(owner, "apiVersion")).0, text(owner, "kind"))
 }
 
-/// Encodes an object in the format and the version of the stored value from which it was decoded.
+/// Encodes an object in the format and the version of the stored value from which it was decoded, but
+/// without compression.
 ///
 /// # Errors
 /// If it does not fit its kind.
 pub fn encode(object: &Value, like: &[u8]) -> Result<Vec<u8>, String> {
+    let like = &*codec::decompressed(like)?;
     if codec::read_stored(like).is_ok() {
         return codec::rewrite_stored(like, object);
     }

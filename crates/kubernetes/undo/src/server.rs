@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use kube_encryption::{Config, Provider};
-use kube_model::{catalog::Catalog, codec::is_sealed};
+use kube_model::{
+    catalog::Catalog,
+    codec::{is_compressed, is_sealed},
+};
 use proto::mvccpb::KeyValue;
 
 use crate::objects::{CBOR, Object, PROTOBUF, decode, split};
@@ -63,7 +66,10 @@ impl ApiServer {
     /// `None` if the value is no object of Kubernetes.
     #[must_use]
     pub fn recognize(&self, key: &[u8], value: &[u8]) -> Option<Object> {
-        let is_binary = is_sealed(value) || value.starts_with(PROTOBUF) || value.starts_with(CBOR);
+        let is_binary = is_sealed(value)
+            || is_compressed(value)
+            || value.starts_with(PROTOBUF)
+            || value.starts_with(CBOR);
         let root = self.root_of(key, is_binary).filter(|_| is_binary || value.starts_with(b"{"))?;
         let pair = KeyValue { key: key.to_vec().into(), value: value.to_vec().into(), ..KeyValue::default() };
         Some(self.object(root, pair)).filter(|object| is_binary || object.has_type())
@@ -98,6 +104,33 @@ impl ApiServer {
             (Some((plural, group)), _) => (plural, group),
             (None, Some((group, plural))) => (plural, group),
             (None, None) => (path, ""),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::{Engine, engine::general_purpose::STANDARD};
+
+    use super::*;
+    use crate::encode;
+
+    #[test]
+    fn compressed_objects_are_read_and_are_rewritten_in_their_format() {
+        let file = "{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: [{resources: \
+                    [secrets], providers: [{aescbc: {keys: [{name: k, secret: BwcHBwcHBwcHBwcHBwcHBw==}]}}]}]}";
+        let server =
+            ApiServer { encryption: Some(Config::parse(file).unwrap()), ..ApiServer::new("/registry") };
+        let recorded = include_str!("../../model/src/codec/compressed.tsv");
+        for (name, path) in
+            [("configmap", "configmaps"), ("custom", "example.com/widgets"), ("encrypted", "secrets")]
+        {
+            let row = recorded.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+            let [stored, plain] = [1, 2].map(|at| STANDARD.decode(row.split('\t').nth(at).unwrap()).unwrap());
+            let object = server.recognize(format!("/registry/{path}/shop/a").as_bytes(), &stored).unwrap();
+            assert_eq!(object.text("metadata.namespace"), "shop", "{name}");
+            let like = object.decrypted.as_ref().map_or(&stored[..], |(_, decrypted)| decrypted);
+            assert_eq!(encode(&object.tree, like), encode(&object.tree, &plain), "{name}");
         }
     }
 }

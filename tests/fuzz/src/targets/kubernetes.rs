@@ -74,6 +74,10 @@ pub(crate) const PROTOBUF: Target = Target {
         let pods = CATALOG.resource("", "v1", "pods").unwrap();
         let raw = codec::Raw::bare(input, 1);
         let _ = (codec::load(pods, raw), codec::glance(pods, raw, &["metadata"]));
+        // Mutations would not find the checksum of a compressed value.
+        let head = b"\0k8s\x01";
+        let sum = crc32c::crc32c_append(crc32c::crc32c(head), input);
+        let _ = codec::decompressed([&head[..], &sum.to_le_bytes(), input].concat());
     },
     seeds: || encoded(Media::Protobuf),
     memory: of_trees,

@@ -5,6 +5,7 @@ use std::{borrow::Cow, collections::BTreeSet, sync::LazyLock};
 use kube_json::{Map, Value};
 
 use super::{
+    compressed::decompressed,
     envelope::{MAGIC, envelope, envelope_footprint, open_stored, parts_of},
     json_line,
     members::{self, is_named, is_settled, members},
@@ -89,15 +90,16 @@ pub(super) fn unreadable(resource: &Resource, why: &str) -> Status {
     Status::internal(format!("a stored {} cannot be read: {why}", resource.kind))
 }
 
-/// Decrypts stored bytes.
+/// Decrypts and decompresses stored bytes.
 pub(super) fn opened<'a>(resource: &Resource, Raw { key, bytes, .. }: Raw<'a>) -> Result<Cow<'a, [u8]>> {
-    match &resource.storage.cipher {
+    let plain = match &resource.storage.cipher {
         Some(cipher) => cipher.open(key, bytes).map(Cow::Owned).map_err(|why| unreadable(resource, &why)),
         None if is_sealed(bytes) => {
             Err(unreadable(resource, "it is encrypted: --encryption-provider-config must name the key"))
         }
         None => Ok(Cow::Borrowed(bytes)),
-    }
+    }?;
+    decompressed(plain).map_err(|why| unreadable(resource, why))
 }
 
 /// Returns the protobuf message of a stored object. `None` if the object is stored as JSON or in another version, or lacks
@@ -259,7 +261,7 @@ pub fn has_invalid_text(resource: &Resource, raw: Raw<'_>) -> bool {
             .is_ok_and(|object| replacements(&object.to_vec()) > replacements(&bytes))
 }
 
-/// Like [`load`], for bytes that are not encrypted.
+/// Like [`load`], for bytes that are neither encrypted nor compressed.
 pub(super) fn decode(resource: &Resource, bytes: &[u8], revision: i64) -> Result<Value> {
     let version = resource.api_version();
     let mut object = if bytes.starts_with(MAGIC) {

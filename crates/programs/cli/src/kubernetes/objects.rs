@@ -24,6 +24,9 @@ pub(crate) fn decode(value: &[u8]) -> Decoded {
     if codec::is_sealed(value) {
         return Decoded::Unreadable("encrypted by the API server".to_owned());
     }
+    let Ok(value) = &codec::decompressed(value) else {
+        return Decoded::Unreadable("compressed in an unknown way, or damaged".to_owned());
+    };
     if value.starts_with(CBOR) {
         return Decoded::Unreadable("in CBOR".to_owned());
     }
@@ -91,6 +94,7 @@ impl Redactor {
 
 #[cfg(test)]
 mod tests {
+    use base64::{Engine, engine::general_purpose::STANDARD};
     use kube_undo::encode;
     use proto::mvccpb::KeyValue;
 
@@ -123,6 +127,16 @@ mod tests {
             let view = Viewer { shows_secrets: true, ..Viewer::default() }.view(&secret("b25l", like));
             assert!(view.text(b"").contains("password: b25l"));
         }
+    }
+
+    #[test]
+    fn a_compressed_secret_is_shown_like_a_plain_one() {
+        let recorded = include_str!("../../../../kubernetes/model/src/codec/compressed.tsv");
+        let row = recorded.lines().find_map(|line| line.strip_prefix("secret")).unwrap();
+        let [stored, plain] = [1, 2].map(|at| STANDARD.decode(row.split('\t').nth(at).unwrap()).unwrap());
+        assert!(matches!(decode(&stored), Decoded::Object(_)));
+        assert_eq!(decode(&stored), decode(&plain));
+        assert!(matches!(decode(&stored[..50]), Decoded::Unreadable(_)));
     }
 
     #[test]

@@ -27,7 +27,8 @@ impl Bitmap {
         let key = engine.store.own_key(KEY);
         let entry = state.get(&key);
         let decode = |entry: &Entry| {
-            codec::read_stored(&entry.value).ok().or_else(|| serde_json::from_slice(&entry.value).ok())
+            let plain = codec::decompressed(&entry.value[..]).ok()?;
+            codec::read_stored(&plain).ok().or_else(|| serde_json::from_slice(&plain).ok())
         };
         let object = entry.and_then(decode).unwrap_or_default();
         let range: Option<PortRange> = text(&object, "range").parse().ok();
