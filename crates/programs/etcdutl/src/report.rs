@@ -2,12 +2,14 @@
 //! uses it.
 //!
 //! A report consists of groups of facts and a list of remarks. The facts come from the database ([`db`]),
-//! from the log, and from other files in the directory ([`log`]). [`remarks`] evaluates them.
+//! from the log, and from other files in the directory ([`log`]). [`remarks`] evaluates them, and [`rollback`] adds
+//! what a return to etcd would mean.
 
 mod db;
 mod keys;
 mod log;
 mod remarks;
+mod rollback;
 mod show;
 
 use std::{
@@ -28,8 +30,12 @@ pub use self::remarks::{release_for_users, version_warning};
 pub(crate) enum Weight {
     /// Information.
     Note,
+    /// A protection ends with a rollback to etcd.
+    Ends,
     /// The behaviour will change noticeably.
     Surprise,
+    /// etcd would not take the member's place.
+    Rejected,
     /// No server can start with these files.
     Blocks,
 }
@@ -54,6 +60,7 @@ pub(crate) struct Report {
     pub(crate) groups: Vec<Group>,
     /// The most severe first.
     pub(crate) remarks: Vec<Remark>,
+    files: rollback::Files,
 }
 
 impl Report {
@@ -115,12 +122,19 @@ pub(crate) fn read(path: &Path, start: Start<'_>, key: Key<'_>) -> Result<Report
             "it is encrypted, so etcd cannot open it until you run `mainstay encryption disable DIRECTORY`",
         );
     }
-    let facts = db::read(&snapshot, &found, &keys.finish(), &mut remarks);
+    let keys = keys.finish();
+    let facts = db::read(&snapshot, &found, &keys, &mut remarks);
+    let files = rollback::Files {
+        version: facts.small.as_ref().and_then(|small| small.cluster.version()),
+        has_users: facts.small.as_ref().is_some_and(|small| small.auth.is_enabled()),
+        is_encrypted: !database.is_clear(),
+        own: keys.own,
+    };
     groups.extend(facts.groups());
     if is_dir {
         groups.extend(log::read(database.disk(), &member, &facts, &mut remarks));
     }
-    Ok(Report { groups, remarks: remarks.sorted() })
+    Ok(Report { groups, remarks: remarks.sorted(), files })
 }
 
 /// Fails if a directory or one of its files is forbidden, which the later steps could take for absent.

@@ -8,7 +8,7 @@ use crate::{
     document,
     flag::{Flag, JsonError, Kind, Value},
     notice::Notice,
-    table::{self, GONE, RENAMED},
+    table::{self, GONE, Named, RENAMED},
     values::Given,
 };
 
@@ -49,11 +49,13 @@ pub(crate) fn parse(bytes: &[u8], notices: &mut Vec<Notice>) -> Result<Given, Fi
         let Some(key) = flag.key else { continue };
         if let Some(json) = lookup(&root, key)? {
             given.set_value(flag, value(flag, key, json)?);
+            given.written.push((Named::Flag(flag), json.as_str().map(String::from)));
         }
     }
     for old in RENAMED {
         if let Some(json) = lookup(&root, old.name)? {
             given.set_renamed(old, of_kind(old.kind(), old.name, json)?);
+            given.written.push((Named::Renamed(old), json.as_str().map(String::from)));
         }
     }
     let mut gone = Vec::new();

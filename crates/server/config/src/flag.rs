@@ -32,6 +32,8 @@ pub struct Flag {
     pub is_own: bool,
     /// Whether the empty value of one of Mainstay's own flags has a meaning, which its description states.
     pub may_be_empty: bool,
+    /// What a member that uses it loses by a rollback to etcd, and what to do about that.
+    pub loss: Option<&'static str>,
 }
 
 /// The values that a flag accepts.
@@ -98,6 +100,7 @@ impl Flag {
             is_size: false,
             is_own: false,
             may_be_empty: false,
+            loss: None,
         }
     }
 
@@ -114,6 +117,11 @@ impl Flag {
     /// Whether it is one of Mainstay's own settings for encryption or certificates.
     pub(crate) fn protects(&self) -> bool {
         self.is_own && (self.name.contains("encrypt") || self.name == CERTS_DIR)
+    }
+
+    /// Sets [`Flag::loss`].
+    pub(crate) const fn with_loss(self, loss: &'static str) -> Flag {
+        Flag { loss: Some(loss), ..self }
     }
 
     /// Accepts the empty value.
@@ -190,7 +198,7 @@ pub(crate) fn variable(name: &str) -> String {
 }
 
 impl Kind {
-    fn parse(self, text: &str) -> Result<Value, String> {
+    pub(crate) fn parse(self, text: &str) -> Result<Value, String> {
         match self {
             Kind::Bool => golang::parse_bool(text).map(Value::Bool).ok_or_else(|| "parse error".into()),
             Kind::Unsigned => golang::parse_unsigned(text).map(Value::Unsigned).map_err(flag_error),

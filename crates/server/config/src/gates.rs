@@ -62,6 +62,8 @@ pub struct GateFacts {
     pub default: bool,
     /// Whether changing it has an effect.
     pub effect: Effect,
+    /// Whether etcd 3.6 lacks it.
+    pub is_new_in_3_7: bool,
 }
 
 /// All gates, sorted by name.
@@ -69,7 +71,7 @@ pub const GATES: &[GateFacts] = &[
     fact(Gate::AllAlpha, "AllAlpha", Stage::Alpha, false, Effect::Full),
     fact(Gate::AllBeta, "AllBeta", Stage::Beta, false, Effect::Full),
     fact(Gate::CompactHashCheck, "CompactHashCheck", Stage::Alpha, false, Effect::Full),
-    fact(Gate::FastLeaseKeepAlive, "FastLeaseKeepAlive", Stage::Beta, true, Effect::Full),
+    fact(Gate::FastLeaseKeepAlive, "FastLeaseKeepAlive", Stage::Beta, true, Effect::Full).new_in_3_7(),
     fact(Gate::InitialCorruptCheck, "InitialCorruptCheck", Stage::Alpha, false, Effect::Full),
     fact(Gate::LeaseCheckpoint, "LeaseCheckpoint", Stage::Alpha, false, Effect::Full),
     fact(Gate::LeaseCheckpointPersist, "LeaseCheckpointPersist", Stage::Alpha, false, Effect::Full),
@@ -79,7 +81,8 @@ pub const GATES: &[GateFacts] = &[
         Stage::Alpha,
         false,
         Effect::None("revocations of expired leases never wait for other requests"),
-    ),
+    )
+    .new_in_3_7(),
     fact(Gate::SetMemberLocalAddr, "SetMemberLocalAddr", Stage::Alpha, false, Effect::Full),
     fact(
         Gate::StopGrpcServiceOnDefrag,
@@ -92,7 +95,13 @@ pub const GATES: &[GateFacts] = &[
 ];
 
 const fn fact(gate: Gate, name: &'static str, stage: Stage, default: bool, effect: Effect) -> GateFacts {
-    GateFacts { gate, name, stage, default, effect }
+    GateFacts { gate, name, stage, default, effect, is_new_in_3_7: false }
+}
+
+impl GateFacts {
+    const fn new_in_3_7(self) -> GateFacts {
+        GateFacts { is_new_in_3_7: true, ..self }
+    }
 }
 
 impl Gate {

@@ -24,6 +24,7 @@ mod ignored;
 mod load;
 mod notice;
 mod protection;
+pub mod rollback;
 mod settings;
 mod table;
 pub mod url;

@@ -9,7 +9,7 @@ use std::{
 use golang::quote;
 
 use crate::{
-    argv::{self, Stop},
+    argv::{self, Argv, Stop},
     env::{self, EnvError},
     file::{self, FileError},
     ignored,
@@ -94,9 +94,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
     if argv.given.is_true("version") {
         return Ok(Command::Version);
     }
-    let from_variable = usertext::value_of(sources.variables, "ETCD_CONFIG_FILE").unwrap_or_default();
-    let from_flag = argv.given.text("config-file").to_string();
-    let path = if from_flag.is_empty() { from_variable } else { &from_flag };
+    let path = &*config_path(&argv, sources).unwrap_or_default();
     let from_file = !path.is_empty();
     let dropped = |text| Refusal::Problem(Problem::Flags(text));
     let given = if let Err(text) = protection::check_variables(sources.variables) {
@@ -127,6 +125,15 @@ pub fn load(sources: &Sources<'_>) -> Result<Command, LoadError> {
     settings.ignored = ignored::find(&settings, from_file, &argv.names, sources.variables, &settings.notices);
     settings.origin = (sources.args.to_vec(), sources.variables.to_vec()).into();
     Ok(Command::Start(Box::new(settings)))
+}
+
+/// The configuration file, if there is one.
+pub(crate) fn config_path(argv: &Argv, sources: &Sources<'_>) -> Option<String> {
+    let from_variable = usertext::value_of(sources.variables, "ETCD_CONFIG_FILE").unwrap_or_default();
+    [argv.given.text("config-file"), from_variable]
+        .into_iter()
+        .find(|path| !path.is_empty())
+        .map(String::from)
 }
 
 /// What a start with the same arguments and variables would load now.

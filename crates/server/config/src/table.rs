@@ -13,6 +13,7 @@ use crate::{
     gates::Gate,
 };
 
+pub(crate) use removed::KEY_OF_3_6;
 pub use removed::{GONE, IGNORED, RENAMED, Renamed, Replacement};
 
 /// A group of flags.

@@ -22,6 +22,8 @@ pub(crate) struct Given {
     renamed: BTreeMap<&'static str, (&'static Renamed, Value)>,
     /// Names of ignored flags.
     ignored: Vec<&'static str>,
+    /// Each setting as it was written, in order. Only a file has values that are no text.
+    pub(crate) written: Vec<(Named, Option<String>)>,
 }
 
 impl Given {
@@ -30,6 +32,7 @@ impl Given {
     /// # Errors
     /// Returns the reason if `text` is invalid for it.
     pub(crate) fn set(&mut self, named: Named, text: &str) -> Result<(), String> {
+        self.written.push((named, Some(text.into())));
         match named {
             Named::Flag(flag) if flag.kind == Kind::Gates => {
                 let mut gates = match self.values.get(flag.name) {
@@ -149,7 +152,7 @@ pub(crate) struct Values {
 }
 
 impl Values {
-    fn value(&self, name: &str) -> Value {
+    pub(crate) fn value(&self, name: &str) -> Value {
         self.given.get(name).cloned().unwrap_or_else(|| table::setting(name).default_value())
     }
 

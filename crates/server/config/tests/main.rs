@@ -7,4 +7,5 @@ mod contract;
 mod docs;
 mod empty_values;
 mod protection;
+mod rollback;
 mod rules;

@@ -1,7 +1,8 @@
 //! Counts keys and their sizes by prefix.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use keyspace::Own;
 use snapshots::walk::Row;
 use types::{REVISION_KEY_LEN, Revision};
 
@@ -29,6 +30,8 @@ pub(super) struct Keys {
     pub(super) largest_bytes: u64,
     pub(super) largest_key: String,
     pub(super) with_lease: u64,
+    /// The kinds of Mainstay's own keys that exist.
+    pub(super) own: BTreeSet<Own>,
     /// The largest first.
     pub(super) prefixes: Vec<(String, Share)>,
 }
@@ -81,6 +84,7 @@ impl Counter {
                 share.keys += 1;
             }
         }
+        keys.own = alive.keys().filter_map(|key| Own::of(key)).collect();
         keys.alive = alive.len() as u64;
         keys.with_lease = alive.values().filter(|key| key.has_lease).count() as u64;
         let mut largest: Vec<(Vec<u8>, Share)> = shares.into_iter().collect();

@@ -8,7 +8,9 @@ impl Weight {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Weight::Note => "note",
+            Weight::Ends => "ends",
             Weight::Surprise => "surprise",
+            Weight::Rejected => "rejected",
             Weight::Blocks => "blocks",
         }
     }

@@ -101,13 +101,15 @@ pub(super) const CLUSTERING: &[Flag] = &[
         Kind::Set,
         "",
         "Join the running cluster with these members (HOST:PORT or URLs, separated by commas). This member becomes a voter once it has caught up. Its name and addresses are chosen automatically unless set. Not available in etcd.",
-    ),
+    )
+    .with_loss("the member's name and URLs are no longer chosen; give etcd those that `etcdctl member list` shows"),
     Flag::own(
         "replace-lost-member",
         Kind::Bool,
         "false",
         "If this member has lost its log, replace it automatically with a new member that votes as soon as it has caught up. Not available in etcd.",
-    ),
+    )
+    .with_loss("a member that has lost its log must be replaced by hand"),
     Flag::own(
         "zone",
         Kind::Text,
@@ -120,7 +122,8 @@ pub(super) const CLUSTERING: &[Flag] = &[
         Kind::Signed,
         "0",
         "The member with the highest priority leads whenever it is up to date; may be negative. Not available in etcd.",
-    ),
+    )
+    .with_loss("any member may stay the leader"),
     Flag::own(
         "warning-quorum-round-trip",
         Kind::Duration,
@@ -150,7 +153,8 @@ pub(super) const CLUSTERING: &[Flag] = &[
         Kind::Bool,
         "false",
         "Defragment this member when much of its database is free, and clear NOSPACE alarms when all members have room again. It never compacts. Not available in etcd.",
-    ),
+    )
+    .with_loss("nothing defragments the member or clears NOSPACE; schedule `etcdctl defrag`"),
     Flag::new(
         "v2-deprecation",
         Kind::Choices(&["write-only", "write-only-skip-check", "write-only-drop-data", "gone"]),

@@ -142,13 +142,15 @@ pub(super) const OWN: &[Flag] = &[
         Kind::Bool,
         "false",
         "Serve a page at /ui/ of the client listeners that shows members, keys, leases and users.",
-    ),
+    )
+    .with_loss("the web page goes; `mainstay ui` serves it for etcd too"),
     Flag::own(
         "mainstay-audit-log",
         Kind::Text,
         "",
         "Audit log with a line for each call of a client: stderr or a file; empty disables it.",
     )
+    .with_loss("the audit log stops")
     .or_empty(),
     Flag::own(
         "mainstay-audit-log-redact-keys",
@@ -166,6 +168,7 @@ pub(super) const BACKUP: &[Flag] = &[
         "",
         "Target for automatic backups: a directory such as /var/backups/etcd, s3://BUCKET/FOLDER, az://CONTAINER/FOLDER or gs://BUCKET/FOLDER; empty disables them. Only one of the members with this flag writes.",
     )
+    .with_loss("the continuous backup stops; continue it with `mainstay backup run`")
     .or_empty(),
     Flag::own(
         "backup-schedule",

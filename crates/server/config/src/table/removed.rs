@@ -38,6 +38,9 @@ pub enum Replacement {
     Gate(&'static str),
 }
 
+/// The only old name that etcd 3.6 has in its configuration file, but not as a flag.
+pub(crate) const KEY_OF_3_6: &str = "experimental-snapshot-catch-up-entries";
+
 /// All old names.
 pub const RENAMED: &[Renamed] = &[
     flag("experimental-bootstrap-defrag-threshold-megabytes", "bootstrap-defrag-threshold-megabytes"),
@@ -57,7 +60,7 @@ pub const RENAMED: &[Renamed] = &[
     gate("experimental-initial-corrupt-check", "InitialCorruptCheck"),
     flag("experimental-memory-mlock", "memory-mlock"),
     flag("experimental-peer-skip-client-san-verification", "peer-skip-client-san-verification"),
-    flag("experimental-snapshot-catch-up-entries", "snapshot-catchup-entries"),
+    flag(KEY_OF_3_6, "snapshot-catchup-entries"),
     flag("experimental-snapshot-catchup-entries", "snapshot-catchup-entries"),
     gate("experimental-stop-grpc-service-on-defrag", "StopGRPCServiceOnDefrag"),
     gate("experimental-txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),

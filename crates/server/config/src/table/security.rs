@@ -9,7 +9,8 @@ pub(super) const SECURITY: &[Flag] = &[
         Kind::Text,
         "",
         "Directory with ca.crt and this member's certificate and key from `mainstay cert member`. Clients and members then need certificates, and the member takes its name and address from its certificate. Not available in etcd.",
-    ),
+    )
+    .with_loss("the peer port accepts the certificates of clients too; name the members in --peer-cert-allowed-cn"),
     Flag::new("cert-file", Kind::Text, "", "Server certificate for clients (PEM).")
         .at("client-transport-security.cert-file"),
     Flag::new("key-file", Kind::Text, "", "The key for --cert-file.").at("client-transport-security.key-file"),
@@ -118,13 +119,15 @@ pub(super) const AUTH: &[Flag] = &[
         Kind::Bool,
         "true",
         "End open watches when their user loses access. With false they continue, as in etcd.",
-    ),
+    )
+    .with_loss("watches stay open after their user has lost access"),
     Flag::own(
         "gateway-cert-auth",
         Kind::Bool,
         "false",
         "With --client-cert-auth, the common name of a client's certificate is its user over JSON too. Not available in etcd.",
-    ),
+    )
+    .with_loss("a certificate no longer names the user of a JSON request; give such clients passwords"),
     Flag::own(
         "root-password-file",
         Kind::Text,
@@ -141,6 +144,9 @@ pub(super) const FILE_ONLY: &[Flag] = &[Flag::new(
     "Allowed common names in client certificates.",
 )];
 
+const IN_CLEAR: &str =
+    "encryption at rest ends; etcd opens the files only after `mainstay encryption disable DIRECTORY`";
+
 /// Flags of encryption at rest.
 pub(super) const ENCRYPTION: &[Flag] = &[
     Flag::own(
@@ -148,19 +154,22 @@ pub(super) const ENCRYPTION: &[Flag] = &[
         Kind::Text,
         "",
         "File with the key that encrypts the data directory: 32 bytes, raw, hex or base64. With several keys, one per line, the first encrypts and any can decrypt.",
-    ),
+    )
+    .with_loss(IN_CLEAR),
     Flag::own(
         "encryption-key-command",
         Kind::Text,
         "",
         "Command for /bin/sh that prints what --encryption-key-file would contain.",
-    ),
+    )
+    .with_loss(IN_CLEAR),
     Flag::own(
         "encryption-kms-socket",
         Kind::Text,
         "",
         "Socket of a Kubernetes KMS v2 plugin that has the key, such as unix:///run/kms.sock.",
-    ),
+    )
+    .with_loss(IN_CLEAR),
     Flag::own(
         "encryption-key-timeout",
         Kind::Duration,
