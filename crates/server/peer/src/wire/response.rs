@@ -35,6 +35,9 @@ pub(crate) fn parse_head(bytes: &[u8]) -> io::Result<Option<Response<Framing>>> 
         let name = HeaderName::from_bytes(header.name.as_bytes()).map_err(invalid)?;
         head.headers_mut().append(name, HeaderValue::from_bytes(header.value).map_err(invalid)?);
     }
+    if head.headers().contains_key(TRANSFER_ENCODING) {
+        head.headers_mut().remove(CONTENT_LENGTH);
+    }
     let values = |name| head.headers().get_all(name).iter().collect::<Vec<_>>();
     let framing = match (&values(TRANSFER_ENCODING)[..], &values(CONTENT_LENGTH)[..]) {
         _ if matches!(head.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) => Framing::Rest(0),

@@ -81,6 +81,10 @@ func (b binary) build(interop string) error {
 		cmd := exec.Command("go", "build", withoutOptimising, "-ldflags=-s -w", "-o", filepath.Join("..", "bin", b.name), b.path)
 		cmd.Dir = filepath.Join(interop, b.module)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if b.module == "etcd37" {
+			// Its release was built with Go 1.26, whose JSON decoder words its errors differently.
+			cmd.Env = append(cmd.Env, "GOEXPERIMENT=nojsonv2")
+		}
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		if err = cmd.Run(); err == nil {
 			fmt.Printf("%-12s %s\n", b.name, time.Since(start).Round(time.Millisecond))
