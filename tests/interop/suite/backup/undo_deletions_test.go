@@ -26,8 +26,7 @@ func (u *undoing) follows(code int, said, text string) string {
 
 // deletes removes a range, and returns the flag for that deletion.
 func (u *undoing) deletes(from, end string) string {
-	u.delete(from, end)
-	return fmt.Sprint("--deletion=", newest(u.t, u.c))
+	return fmt.Sprint("--deletion=", u.delete(from, end))
 }
 
 func TestUndoReturnsEachKeyAsItWasDeleted(t *testing.T) {

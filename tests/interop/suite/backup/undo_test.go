@@ -55,9 +55,12 @@ func (u *undoing) put(key, value string, lease int64) {
 	u.must(u.c.KV.Put(u.ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease}))
 }
 
-func (u *undoing) delete(from, end string) {
+// delete returns the revision of the deletion. A backup's writer may already have made a newer one.
+func (u *undoing) delete(from, end string) int64 {
 	u.t.Helper()
-	u.must(u.c.KV.DeleteRange(u.ctx, &pb.DeleteRangeRequest{Key: []byte(from), RangeEnd: []byte(end)}))
+	reply, err := u.c.KV.DeleteRange(u.ctx, &pb.DeleteRangeRequest{Key: []byte(from), RangeEnd: []byte(end)})
+	u.must(nil, err)
+	return reply.Header.Revision
 }
 
 // fill writes the keys app/000000 and so on, `batch` in each transaction.
