@@ -54,7 +54,7 @@ impl PeerUsages {
     }
 
     /// `urls` are those at which the others connect.
-    pub(super) fn examine(&self, urls: &[String], has_leader: bool) -> Option<Finding> {
+    pub(crate) fn examine(&self, urls: &[String], has_leader: bool) -> Option<Finding> {
         let (serving, authorities) = self.serving.as_ref()?;
         let mut files = [(serving, SERVER)].into_iter().chain(self.dialing.iter().map(|file| (file, CLIENT)));
         if let Some((file, (name, _))) = files.find(|(file, (_, id))| allows(file, id) == Some(false)) {

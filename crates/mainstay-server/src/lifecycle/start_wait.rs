@@ -12,7 +12,7 @@ use serve::{Listen, Server, Traffic};
 use ui::StartupSite;
 
 use crate::{
-    findings::Announced,
+    findings::{Announced, PeerUsages},
     pages::startup_pages::{DELAY, StartupPages, site_names},
     plan::Plan,
 };
@@ -23,6 +23,7 @@ pub(crate) struct StartWait<'a> {
     awaited: Awaited,
     begun: Instant,
     announced: Arc<Mutex<Announced>>,
+    findings: Arc<Mutex<Vec<Finding>>>,
     server: OnceCell<Option<Server>>,
 }
 
@@ -34,6 +35,7 @@ impl StartWait<'_> {
             awaited,
             begun,
             announced: Arc::new(Mutex::new(Announced::default())),
+            findings: Arc::default(),
             server: OnceCell::new(),
         }
     }
@@ -43,19 +45,27 @@ impl StartWait<'_> {
         if self.begun.elapsed() < DELAY {
             return;
         }
-        let finding = self.awaited.finding().located(self.plan.node.name.clone());
-        self.announced.lock().ignore_poison().update(vec![finding.clone()], Instant::now());
-        self.server.get_or_init(|| self.serve(finding));
+        let Plan { node, network, peers, .. } = self.plan;
+        // A certificate that the others refuse is why they never answer.
+        let usages =
+            PeerUsages::new(&network.listen, peers.as_ref().and_then(|peers| peers.certificate.clone()));
+        let cause =
+            (self.awaited == Awaited::Founders).then(|| usages.examine(&node.advertise_peer_urls, false));
+        let findings = cause.flatten().into_iter().chain([self.awaited.finding()]);
+        let findings: Vec<_> = findings.map(|finding| finding.located(node.name.clone())).collect();
+        self.announced.lock().ignore_poison().update(findings.clone(), Instant::now());
+        *self.findings.lock().ignore_poison() = findings;
+        self.server.get_or_init(|| self.serve());
     }
 
-    fn serve(&self, finding: Finding) -> Option<Server> {
+    fn serve(&self) -> Option<Server> {
         let listen = &self.plan.network.listen;
         let listeners = listen.listeners.iter().filter(|listener| listener.traffic != Traffic::Peer).cloned();
         // The start itself reports listeners that cannot be opened.
         let sockets = serve::open(&Listen { listeners: listeners.collect(), ..listen.clone() }).ok()?;
-        let announced = Arc::clone(&self.announced);
+        let (announced, findings) = (Arc::clone(&self.announced), Arc::clone(&self.findings));
         let pages = StartupPages {
-            reasons: Arc::new(move || Box::pin(std::future::ready(vec![finding.clone()]))),
+            reasons: Arc::new(move || Box::pin(std::future::ready(findings.lock().ignore_poison().clone()))),
             series: Arc::new(move || announced.lock().ignore_poison().series()),
             site: StartupSite::new(site_names(&self.plan.node, listen)),
             has_ui: self.plan.network.ui,
