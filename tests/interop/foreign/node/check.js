@@ -6,7 +6,8 @@ const fs = require('node:fs');
 const { Etcd3, EtcdPermissionDeniedError } = require('etcd3');
 
 const options = (auth) => ({
-  hosts: `https://127.0.0.1:${process.env.PORT}`,
+  // Node refuses the address that this client would send as the name of the server.
+  hosts: `https://localhost:${process.env.PORT}`,
   credentials: {
     rootCertificate: fs.readFileSync(process.env.CA),
     privateKey: fs.readFileSync(process.env.KEY),

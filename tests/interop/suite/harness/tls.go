@@ -48,6 +48,10 @@ func NewTLS(dir, commonName string) (*TLS, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Only the parsed certificate has the key identifier, which Python requires in those that it signs.
+	if ca, err = x509.ParseCertificate(caDER); err != nil {
+		return nil, err
+	}
 	authority := &TLS{CAFile: filepath.Join(dir, "ca.pem"), ca: ca, caKey: caKey}
 	if err := writePEM(authority.CAFile, "CERTIFICATE", caDER); err != nil {
 		return nil, err

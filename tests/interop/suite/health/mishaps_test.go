@@ -105,7 +105,7 @@ var mishaps = []mishap{
 	}, mend: func(c *cluster, _ *member) {
 		c.expect(c.root, 0, "del --prefix mainstay/backup/memory/ --yes")
 		// A single backup is no promise of more.
-		c.expect(c.root, 0, "backup now --to single")
+		c.expect(c.root, 0, "backup now --to single --encrypt-to none")
 	}},
 	{name: "half-a-certificate", finding: "tls-files", fits: secured, endsStart: true, act: func(c *cluster, m *member) {
 		c.check(os.Truncate(m.path("server.crt"), 300))

@@ -21,6 +21,7 @@ func TestKeyExchange(t *testing.T) {
 		for version, expected := range map[uint16]tls.CurveID{tls.VersionTLS13: tls.X25519MLKEM768, tls.VersionTLS12: tls.X25519} {
 			config := showing(s.pair("db2"))
 			config.MaxVersion = version
+			config.CurvePreferences = []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256}
 			conn, err := tls.Dial("tcp", address, config)
 			s.check(err)
 			s.check(unless(conn.ConnectionState().CurveID == expected, "%s chooses %v", address, conn.ConnectionState().CurveID))
