@@ -66,6 +66,7 @@ func TestDebian(t *testing.T) {
 		}
 		expectDemo(t, system.run("mainstay demo"))
 		system.run("systemctl enable --now mainstay")
+		system.run("! systemctl show --property=After multi-user.target | grep mainstay")
 		system.run("mainstay status && mainstay etcdctl put k v && mainstay etcdctl get k")
 
 		system.run(`grep -x 'auto-compaction-retention: "1h"' /etc/mainstay/etcd.conf.yml && sed -i 's/"1h"/"0"/' /etc/mainstay/etcd.conf.yml`)
