@@ -78,20 +78,11 @@ func (c cluster) replace(name, program string) {
 	c.Import(image, node.Process{Env: []string{"MAINSTAY_KUBERNETES_VERSION=" + node.Version}}, c.Program("usr/local/bin/"+name, program))
 	// The kubelet would mistake a temporary file in the manifest directory for another manifest.
 	c.Node.Run("sh", "-c", `sed "s|image: .*|image: $0|" "$1" >/etc/kubernetes/new && mv /etc/kubernetes/new "$1"`, image, manifest(name))
-	c.Await(image, func() error {
-		_, err := c.Try("", "cmp", program, "/proc/"+c.process(c.Hosts[0], name)+"/exe")
-		return err
-	})
+	c.AwaitProgram(c.Hosts[0], name, program)
 	c.expect("readyz check passed", "", "get", "--raw=/readyz?verbose")
 }
 
 func manifest(name string) string { return "/etc/kubernetes/manifests/" + name + ".yaml" }
-
-// process returns the PID of etcd or kube-apiserver on a host, or an empty string.
-func (c cluster) process(host node.Host, name string) string {
-	out, _ := c.Try("", "pgrep", "--newest", "--full", "^"+name+" .*--advertise-[a-z-]+=(https://)?"+host.Address)
-	return strings.TrimSpace(out)
-}
 
 // use exercises the operations that need a kubelet or a pod, on both nodes. Port forwarding uses `port` and `port+1`.
 func (c cluster) use(port int) {

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -12,20 +10,15 @@ import (
 	"mainstay.dev/tests/interop/kubeadm/node"
 )
 
-const balancer = node.Address + ":7443"
-
 // Each of kubeadm's three control plane nodes runs a member, and two of them also run an API server.
 func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
 	if !node.Inside(t) {
 		return
 	}
 	plane := node.Ours(t)
-	plane.Balancer, plane.Prepare = balancer, func() { balance(t, 3) }
+	plane.IsBalanced, plane.SharesMembers = true, true
 	c := cluster{node.StartWith(t, plane), t}
-	words := strings.Fields(c.Node.Run("kubeadm", "init", "phase", "upload-certs", "--upload-certs", "--config=kubeadm.yaml"))
-	for i, name := range []string{"second", "third"} {
-		c.Join(name, "--control-plane", "--certificate-key="+words[len(words)-1], "--apiserver-advertise-address="+node.AddressOf(i+1))
-	}
+	c.JoinControlPlanes("second", "third")
 	// kubeadm ties the kubelet of a control plane node to its own API server, so the pods need another node.
 	c.Join("worker")
 	c.kill(c.Hosts[2], "kube-apiserver")
@@ -41,7 +34,7 @@ func TestPodsAreScheduledWhileTheLeaderAndAnAPIServerAreKilled(t *testing.T) {
 		c.runJob(fmt.Sprint("after-", round))
 		t.Logf("killed the leader on %s and the API server on %s: a new job was complete after %.0f s", leader.Name, server.Name, time.Since(killed).Seconds())
 		c.expectEndpoints(c.Hosts[1-round])
-		if c.process(leader, "etcd")+c.process(server, "kube-apiserver") != "" {
+		if c.PID(leader, "etcd")+c.PID(server, "kube-apiserver") != "" {
 			t.Fatal("a killed program runs again")
 		}
 		c.revive(leader, "etcd")
@@ -89,7 +82,7 @@ func (c cluster) leader() (leader node.Host) {
 
 // kill terminates a program immediately. Its manifest is removed, so the kubelet does not restart it.
 func (c cluster) kill(host node.Host, name string) {
-	c.Node.Run("sh", "-c", `kill -KILL "$0" && mv "$1" "$2"`, c.process(host, name), host.Path(manifest(name)), host.Path("/etc/kubernetes/"+name))
+	c.Node.Run("sh", "-c", `kill -KILL "$0" && mv "$1" "$2"`, c.PID(host, name), host.Path(manifest(name)), host.Path("/etc/kubernetes/"+name))
 }
 
 func (c cluster) revive(host node.Host, name string) {
@@ -103,36 +96,4 @@ func (c cluster) expectEndpoints(hosts ...node.Host) {
 		addresses = append(addresses, host.Address)
 	}
 	c.expect(fmt.Sprint(addresses), "", "get", "endpointslice", "kubernetes", "--output=jsonpath=[{.endpoints[*].addresses[0]}]")
-}
-
-// balance passes connections to the API servers of the first nodes in turn, and skips those that are down.
-func balance(t *testing.T, servers int) {
-	listener, err := net.Listen("tcp", balancer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	relay := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from)
-		to.Close()
-	}
-	serve := func(client net.Conn, round int) {
-		defer client.Close()
-		for attempt := range servers {
-			if server, err := net.DialTimeout("tcp", node.AddressOf((round+attempt)%servers)+":6443", time.Second); err == nil {
-				go relay(server, client)
-				relay(client, server)
-				return
-			}
-		}
-	}
-	// This goroutine runs until the namespaces are destroyed.
-	go func() {
-		for round := 0; ; round++ {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go serve(client, round)
-		}
-	}()
 }

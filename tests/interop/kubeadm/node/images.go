@@ -80,17 +80,25 @@ func (n *Node) Import(name string, process Process, layers ...Layer) {
 	})
 }
 
-// Tag gives an image one more name on the first node.
+// Tag gives an image one more name on all nodes.
 func (n *Node) Tag(image, name string) {
 	n.t.Helper()
-	n.Run("ctr", "--namespace=k8s.io", "images", "tag", image, name)
+	n.tags = append(n.tags, [2]string{image, name})
+	for _, host := range n.Hosts {
+		n.tagOn(host, image, name)
+	}
+}
+
+func (n *Node) tagOn(host Host, image, name string) {
+	n.t.Helper()
+	n.Run("nsenter", host.Enter("ctr", "--namespace=k8s.io", "images", "tag", image, name)...)
 }
 
 // imageBinary is the path of the binary in the image of a release.
 const imageBinary = "usr/local/bin/mainstay"
 
-// importRelease imports the image of the release. A binary that is not static gets a layer with its libraries.
-func (n *Node) importRelease() {
+// ImportRelease imports the image of the release. A binary that is not static gets a layer with its libraries.
+func (n *Node) ImportRelease() {
 	n.t.Helper()
 	blobs, manifest, config := n.readRelease()
 	for _, layer := range manifest.Layers {

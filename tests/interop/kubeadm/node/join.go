@@ -26,8 +26,29 @@ func (h Host) Enter(command ...string) []string {
 
 func (h Host) network() string { return strings.TrimSuffix(h.Address, "1") + "0/16" }
 
+// JoinFlags are those that `kubeadm join` needs on these nodes.
+const JoinFlags = "--ignore-preflight-errors=all --cri-socket=unix:///run/containerd/containerd.sock"
+
 // Join adds a node by `kubeadm join` with these further flags. It gets the images that have been imported so far.
 func (n *Node) Join(name string, flags ...string) Host {
+	n.t.Helper()
+	return n.JoinBy(name, func(host Host) {
+		join := strings.Fields(n.Run("kubeadm", "token", "create", "--print-join-command") + " " + JoinFlags)
+		n.Run("nsenter", host.Enter(append(join, flags...)...)...)
+	})
+}
+
+// JoinControlPlanes adds nodes that have a member and an API server.
+func (n *Node) JoinControlPlanes(names ...string) {
+	n.t.Helper()
+	words := strings.Fields(n.Run("kubeadm", "init", "phase", "upload-certs", "--upload-certs", "--config=kubeadm.yaml"))
+	for _, name := range names {
+		n.Join(name, "--control-plane", "--certificate-key="+words[len(words)-1], "--apiserver-advertise-address="+AddressOf(len(n.Hosts)))
+	}
+}
+
+// JoinBy is like Join, but `join` runs kubeadm.
+func (n *Node) JoinBy(name string, join func(Host)) Host {
 	n.t.Helper()
 	host := n.newHost(name)
 	n.serveOn(host, "containerd", "containerd", "--config=containerd.toml")
@@ -35,13 +56,14 @@ func (n *Node) Join(name string, flags ...string) Host {
 	for _, archive := range n.images {
 		n.importOn(host, archive)
 	}
+	for _, tag := range n.tags {
+		n.tagOn(host, tag[0], tag[1])
+	}
 	// As systemd would, this starts the kubelet when kubeadm has written its files.
 	n.serveOn(host, "kubelet", "sh", "-c", `until [ -s /var/lib/kubelet/kubeadm-flags.env ]; do sleep 1; done
 		exec kubelet --config=/var/lib/kubelet/config.yaml --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf \
 			--kubeconfig=/etc/kubernetes/kubelet.conf --node-ip=`+host.Address+" --housekeeping-interval=1m")
-	join := strings.Fields(n.Run("kubeadm", "token", "create", "--print-join-command"))
-	join = append(join, "--ignore-preflight-errors=all", "--cri-socket=unix:///run/containerd/containerd.sock")
-	n.Run("nsenter", host.Enter(append(join, flags...)...)...)
+	join(host)
 	n.serveOn(host, "kube-proxy", "kube-proxy", "--config=kube-proxy.yaml")
 	n.Run("kubectl", "wait", "node/"+name, "--for=create", "--timeout="+Timeout.String())
 	n.Run("kubectl", "wait", "node/"+name, "--for=condition=Ready", "--timeout="+Timeout.String())
@@ -49,7 +71,18 @@ func (n *Node) Join(name string, flags ...string) Host {
 	return host
 }
 
-// AddressOf returns the address that a node has, or will have. The first node has the number 0, and the last one 3.
+// Lose cuts a host's link, and kills the programs in its network. It stays in Hosts, because its address is not used again.
+func (n *Node) Lose(host Host) {
+	n.t.Helper()
+	n.ip(n.Hosts[0], "link delete "+host.Name)
+	// The first call ends the kubelet, which may just have started a container.
+	n.Run("sh", "-c", `for _ in 1 2; do kill -KILL $(pgrep --ns $0 --nslist net | grep -vx $0) || true; done`, host.pid)
+}
+
+// hostsMax is the number of addresses that the nodes route to each other.
+const hostsMax = 4
+
+// AddressOf returns the address that a node has, or will have. The first node has the number 0.
 func AddressOf(number int) string { return fmt.Sprintf("10.%d.0.1", 244+number) }
 
 // newHost makes the namespaces of a node. Its only link leads to the first node, which routes to the others.

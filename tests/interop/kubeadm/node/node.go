@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"net"
@@ -46,14 +47,20 @@ type Node struct {
 	libraries string
 	// images has the archives that a joining node imports.
 	images []string
+	// tags has the images with their further names.
+	tags [][2]string
 }
 
 // ControlPlane names the programs in kubeadm's manifests.
 type ControlPlane struct {
 	// Etcd is empty for the image of the release.
 	Etcd, APIServer string
-	// Balancer is the load balancer's address, if more API servers will join. They then all use a three-node store.
-	Balancer string
+	// IsBalanced lets more API servers join, behind [Balancer].
+	IsBalanced bool
+	// SharesMembers gives each API server the members of the first three nodes. kubeadm gives it only its own node's.
+	SharesMembers bool
+	// Before is an older version of Kubernetes to begin with. Its images have the same programs as those of [Version].
+	Before string
 	// Prepare runs when the network exists, before any program starts.
 	Prepare func()
 }
@@ -90,7 +97,10 @@ func start(t *testing.T, etcdTag string, plane ControlPlane) *Node {
 			n.Report("kube-system")
 		}
 	})
-	n.configure(etcdTag, plane.Balancer)
+	n.configure(etcdTag, plane)
+	if plane.IsBalanced {
+		balance(t)
+	}
 	if plane.Prepare != nil {
 		plane.Prepare()
 	}
@@ -108,17 +118,20 @@ func (n *Node) For(t *testing.T) *Node {
 }
 
 // configure makes the network, and writes the settings of all programs.
-func (n *Node) configure(etcdTag, balancer string) {
+func (n *Node) configure(etcdTag string, plane ControlPlane) {
 	must(n.t, syscall.Sethostname([]byte("node")))
 	write(n.t, "/etc/hosts", "127.0.0.1 localhost\n"+Address+" node\n")
 	write(n.t, "/etc/resolv.conf", "nameserver "+Address+"\nsearch svc.cluster.local\n")
 	write(n.t, "/etc/machine-id", strings.Repeat("1", 32)+"\n")
-	stores := "https://127.0.0.1:2379"
-	if balancer != "" {
+	stores, balancer := "https://127.0.0.1:2379", ""
+	if plane.IsBalanced {
+		balancer = Balancer
+	}
+	if plane.SharesMembers {
 		stores = fmt.Sprintf("https://%s:2379,https://%s:2379,https://%s:2379", AddressOf(0), AddressOf(1), AddressOf(2))
 	}
-	fill := strings.NewReplacer("${ADDRESS}", Address, "${VERSION}", Version, "${ETCD_TAG}", etcdTag,
-		"${BALANCER}", balancer, "${STORES}", stores, "${ELECT}", fmt.Sprint(balancer != ""),
+	fill := strings.NewReplacer("${ADDRESS}", Address, "${VERSION}", cmp.Or(plane.Before, Version), "${ETCD_TAG}", etcdTag,
+		"${BALANCER}", balancer, "${STORES}", stores, "${ELECT}", fmt.Sprint(plane.IsBalanced),
 		"${PLUGINS}", Installed(n.t, "debian/usr/lib/cni"))
 	entries, err := config.ReadDir("config")
 	must(n.t, err)
@@ -152,11 +165,16 @@ func (n *Node) startRuntime(etcdTag string, plane ControlPlane) {
 	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
 		n.ImportProgram("node.test/"+name+":"+Version, Installed(n.t, "conda/bin/"+name))
 	}
+	if plane.Before != "" {
+		for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+			n.Tag("node.test/"+name+":"+Version, "node.test/"+name+":"+plane.Before)
+		}
+	}
 	if plane.Etcd != "" {
 		n.ImportAs(Etcd, "etcd", plane.Etcd)
 		return
 	}
-	n.importRelease()
+	n.ImportRelease()
 	n.Tag(Image, "node.test/etcd:"+etcdTag)
 }
 

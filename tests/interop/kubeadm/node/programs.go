@@ -115,6 +115,21 @@ func (n *Node) Await(what string, check func() error) {
 	}
 }
 
+// PID returns the process of etcd or kube-apiserver on a host, or an empty string.
+func (n *Node) PID(host Host, name string) string {
+	out, _ := n.Try("", "pgrep", "--newest", "--full", "^"+name+" .*--advertise-[a-z-]+=(https://)?"+host.Address)
+	return strings.TrimSpace(out)
+}
+
+// AwaitProgram waits until a host runs this file as etcd or kube-apiserver.
+func (n *Node) AwaitProgram(host Host, name, program string) {
+	n.t.Helper()
+	n.Await(program+" on "+host.Name, func() error {
+		_, err := n.Try("", "cmp", program, "/proc/"+n.PID(host, name)+"/exe")
+		return err
+	})
+}
+
 // Report shows the pods of a namespace, and the tails of their logs. For kube-system, it adds the logs
 // of the node's programs.
 func (n *Node) Report(namespace string) {
@@ -124,6 +139,10 @@ func (n *Node) Report(namespace string) {
 	if namespace == "kube-system" {
 		programs, _ := filepath.Glob("/var/log/*.log")
 		logs = append(logs, programs...)
+		for _, host := range n.Hosts[min(1, len(n.Hosts)):] {
+			pods, _ := filepath.Glob(host.Path("/var/log/pods/kube-system_*/*/*.log"))
+			logs = append(logs, pods...)
+		}
 	}
 	for _, path := range logs {
 		text, _ := os.ReadFile(path)
