@@ -50,6 +50,8 @@ const GUARD_INTERVAL: Duration = Duration::from_millis(100);
 const TELL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long `trial remove` waits for the record.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// The exit code of all commands for a question that nobody can answer.
+const UNCONFIRMED: u8 = 2;
 /// The exit code for a difference, which other commands have for an unhealthy cluster.
 const DIFFERENT: u8 = 3;
 /// Said before the files are closed, which takes as long as the disk needs.
@@ -86,6 +88,10 @@ pub fn run(flags: &cmdline::Flags, mut settings: Settings, start_log: StartLog) 
         return Ok(ExitCode::SUCCESS);
     }
     if !resumes && options.asks {
+        if !io::stdin().is_terminal() {
+            tell("Error: not done: the trial would join the cluster\nTry:   the same command with --yes");
+            return Ok(ExitCode::from(UNCONFIRMED));
+        }
         ask()?;
     }
     let directory = Directory::lock(&options.data_dir)?;

@@ -1,7 +1,6 @@
 //! The command's own flags. All others are the server's.
 
 use std::{
-    io::{self, IsTerminal},
     path::{self, PathBuf},
     time::Duration,
 };
@@ -85,7 +84,7 @@ impl Options {
             scan_bytes_max: flags.optional(Size("scan-up-to")).unwrap_or(0).try_into().unwrap_or(0),
             duration: Some(time("for")).filter(|time| !time.is_zero()),
             is_dry_run: is_on("dry-run"),
-            asks: !is_on("yes") && io::stdin().is_terminal(),
+            asks: !is_on("yes"),
             is_json: output.is_some(),
             given: Access { endpoints, ca, cert, key, skip_verify: false },
         })

@@ -46,7 +46,7 @@ func newTrial(t *testing.T, voter *harness.Server, certs *harness.TLS, flags ...
 	}
 	url := fmt.Sprintf("%s://127.0.0.1:%d", scheme, ok(starter.KeepPort(t))(t))
 	return &trial{t: t, dir: dir, args: append([]string{
-		"trial", "--join", voter.Addr, "--data-dir", dir, "--listen-peer-urls", url, "--compare-every=300ms",
+		"trial", "--yes", "--join", voter.Addr, "--data-dir", dir, "--listen-peer-urls", url, "--compare-every=300ms",
 	}, flags...)}
 }
 
@@ -305,6 +305,7 @@ func TestRefusedTrialChangesNothing(t *testing.T) {
 	tries(0, "one seat for a learner", "--dry-run")
 	tries(1, "neither empty", "--data-dir", voter.DataDir)
 	tries(1, "is an address of member", "--listen-peer-urls=http://"+voter.PeerAddr)
+	tries(2, "the same command with --yes", "--yes=false")
 	tries(2, "nosuch", "--nosuch")
 	put(t, c, "rke2/apiaddresses", "[]")
 	tries(1, "RKE2")
