@@ -4,7 +4,8 @@
 pub fn shown(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !usertext::escape::has_controls(text) => text.to_owned(),
-        _ => bytes.escape_ascii().to_string(),
+        // Every quote has one backslash of its own, which would only make JSON hard to read.
+        _ => bytes.escape_ascii().to_string().replace("\\\"", "\"").replace("\\'", "'"),
     }
 }
 
@@ -36,6 +37,7 @@ mod tests {
     fn bytes_that_are_no_text_are_escaped() {
         assert_eq!(shown("grüße".as_bytes()), "grüße");
         assert_eq!(shown("a\u{202e}".as_bytes()), "a\\xe2\\x80\\xae");
+        assert_eq!(shown(b"{\"x\":\"'\\\"\"}\n"), r#"{"x":"'\\""}\n"#);
         assert_eq!(shown(b"a\x00\xff"), "a\\x00\\xff");
     }
 }

@@ -116,6 +116,22 @@ impl Span {
         self.end.is_empty()
     }
 
+    /// Adds the keys and the permission to a member's refusal, which names neither.
+    pub(crate) fn needs(&self, permission: &str, failed: impl Into<Failed>) -> Failed {
+        let failed = failed.into();
+        if failed.reason != Some(client::Reason::PermissionDenied) {
+            return failed;
+        }
+        let keys = match &self.end[..] {
+            [] => format!("the key {:?}", shown(&self.key)),
+            [0] if self.key == [0] => "all keys".to_owned(),
+            end if end == prefix_end(&self.key) => format!("the prefix {:?}", shown(&self.key)),
+            end => format!("the keys from {:?} to {:?}", shown(&self.key), shown(end)),
+        };
+        let what = format!("{}: this needs the permission {permission} for {keys}", failed.what);
+        failed.about(what)
+    }
+
     pub(crate) fn request(&self) -> pb::RangeRequest {
         pb::RangeRequest {
             key: self.key.clone().into(),

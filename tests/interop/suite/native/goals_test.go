@@ -188,8 +188,10 @@ func TestSingleRequestsNotDone(t *testing.T) {
 			"role grant-permission reader read k", "user grant-role ann reader", "auth enable"} {
 			c.ends(t, 0, "", "etcdctl "+line)
 		}
-		for _, command := range []string{"put k w", "del k --yes", "txn then del k", "lease revoke --yes " + lease,
-			"lock k true", "elect k me"} {
+		c.ends(t, 1, "", "--user ann:p put k w", `permission denied: this needs the permission write for the key "k"`)
+		c.ends(t, 1, "", "--user ann:p del k --yes", `permission denied: this needs the permission readwrite for the key "k"`)
+		c.ends(t, 1, "", "--user ann:p get --prefix k", `permission denied: this needs the permission read for the prefix "k"`)
+		for _, command := range []string{"txn then del k", "lease revoke --yes " + lease, "lock k true", "elect k me"} {
 			c.ends(t, 1, "", "--user ann:p "+command, "permission denied")
 		}
 		c.ends(t, 0, "", "get k --user ann:p", "v\n")

@@ -78,6 +78,8 @@ func TestTenants(t *testing.T) {
 	root.expect(2, "quota set / --bytes 4XB", "is not a size")
 	root.expect(2, "quota set / --leases 4", "--for-user")
 	root.expect(2, "quota set /", "no limit is given")
+	root.expect(0, "quota set /*/hog/ --keys 1", "* is no wildcard")
+	root.expect(0, "quota remove /*/hog/")
 	ann.expect(1, "quota remove / --each", "only root")
 	toolAt(t, s).expect(1, "du", "log in")
 

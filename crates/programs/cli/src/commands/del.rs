@@ -26,7 +26,8 @@ pub(crate) async fn run(context: Context) -> Done {
     let mut count = 0;
     let mut kept = LeftOut::default();
     for (part, spared) in &parts {
-        let keys = client.range(pb::RangeRequest { count_only: true, ..part.request() }).await?.count;
+        let counted = client.range(pb::RangeRequest { count_only: true, ..part.request() }).await;
+        let keys = counted.map_err(|error| span.needs("readwrite", error))?.count;
         match spared {
             Some(own) => kept.add(Class::Own(*own), keys),
             None => count += keys,
@@ -61,7 +62,8 @@ pub(crate) async fn run(context: Context) -> Done {
     }
     let Some(goal) = Plan::new(summary).ask(&context, Some(&client)).await? else { return Ok(()) };
     // The deletion is atomic, so its reply is the check.
-    let (deleted, revision) = delete(&client, taken).await?;
+    let (deleted, revision) =
+        delete(&client, taken).await.map_err(|failed| span.needs("readwrite", failed))?;
     let row = Row::new(
         [("deleted", json!(deleted)), ("revision", json!(revision))],
         vec![deleted.to_string(), revision.to_string()],

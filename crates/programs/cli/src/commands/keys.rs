@@ -48,8 +48,9 @@ pub(crate) async fn get(context: Context) -> Done {
         keys_only,
         ..span.request()
     };
+    let range = async |request| keys.range(request).await.map_err(|failed| span.needs("read", failed));
     if context.flags.get(flag::COUNT_ONLY) {
-        let reply = keys.range(pb::RangeRequest { count_only: true, ..request }).await?;
+        let reply = range(pb::RangeRequest { count_only: true, ..request }).await?;
         let row = Row::new([("count", json!(reply.count))], vec![reply.count.to_string()]);
         return output::one(context.format, row, format!("{}\n", reply.count));
     }
@@ -58,38 +59,32 @@ pub(crate) async fn get(context: Context) -> Done {
     let mut list = output::LongList::new(context.format, kv::HEADS);
     let mut found = false;
     let mut viewer = Viewer::if_asked(&context)?.filter(|_| !keys_only);
-    kv::pages_of(
-        async |request| keys.range(request).await,
-        request,
-        limit,
-        |pairs, _| {
-            found |= !pairs.is_empty();
-            for pair in pairs {
-                let decoded = viewer.as_mut().map(|viewer| viewer.view(&pair));
-                let row = || {
-                    decoded.as_ref().map_or_else(
-                        || kv::row_in(context.format, &pair, keys_only),
-                        |decoded| decoded.row(&pair),
-                    )
-                };
-                match context.format {
-                    Format::Plain if let Some(decoded) = &decoded => {
-                        let head =
-                            if bare { String::new() } else { format!("---\n# {}\n", shown(&pair.key)) };
-                        output::queue(head + &decoded.text(&pair.value))?;
-                    }
-                    Format::Plain if is_raw => output::say(&pair.value)?,
-                    Format::Plain if bare => {
-                        output::say(plain_value(&pair.value, std::io::stdout().is_terminal()))?;
-                    }
-                    Format::Plain if keys_only => output::queue(shown(&pair.key) + "\n")?,
-                    Format::Jsonl | Format::Name => output::queue_one(context.format, row(), "")?,
-                    _ => list.add(row())?,
+    kv::pages_of(range, request, limit, |pairs, _| {
+        found |= !pairs.is_empty();
+        for pair in pairs {
+            let decoded = viewer.as_mut().map(|viewer| viewer.view(&pair));
+            let row = || {
+                decoded.as_ref().map_or_else(
+                    || kv::row_in(context.format, &pair, keys_only),
+                    |decoded| decoded.row(&pair),
+                )
+            };
+            match context.format {
+                Format::Plain if let Some(decoded) = &decoded => {
+                    let head = if bare { String::new() } else { format!("---\n# {}\n", shown(&pair.key)) };
+                    output::queue(head + &decoded.text(&pair.value))?;
                 }
+                Format::Plain if is_raw => output::say(&pair.value)?,
+                Format::Plain if bare => {
+                    output::say(plain_value(&pair.value, std::io::stdout().is_terminal()))?;
+                }
+                Format::Plain if keys_only => output::queue(shown(&pair.key) + "\n")?,
+                Format::Jsonl | Format::Name => output::queue_one(context.format, row(), "")?,
+                _ => list.add(row())?,
             }
-            output::flush()
-        },
-    )
+        }
+        output::flush()
+    })
     .await?;
     if !found && bare {
         let what = format!("there is no key {:?}", shown(&span.key));
@@ -192,7 +187,8 @@ pub(crate) async fn put(context: Context) -> Done {
                 shown(&key)
             ))
         } else {
-            failed
+            let permission = if wanted.is_some() { "readwrite" } else { "write" };
+            Span { key: key.clone(), end: Vec::new() }.needs(permission, failed)
         }
     })?;
     let mut row = Row::new([("revision", json!(revision))], vec![revision.to_string()]);

@@ -167,6 +167,9 @@ async fn verify(client: &Client, target: &Target, limit: &Limit) -> Goal {
         return goal;
     }
     let say = |text: String| output::eprint_text(&usertext::escape::controls(format!("Warning: {text}\n")));
+    if target.scope != Scope::User && target.name.0.contains(&b'*') {
+        say("* is no wildcard: the limit is for keys that have this character. --each limits each child of a prefix".into());
+    }
     let seen = survey::members(client).await.unwrap_or_else(|error| {
         say(format!("it is not known whether the members enforce limits: {}", survey::describe(&error)));
         Vec::new()
