@@ -249,8 +249,9 @@ func (l *life) rollBack() {
 		}
 	})
 	l.find(`(Skipping etcd upgrade)`, l.run(l.planes[0], "Migrate 3"))
+	image := l.find(`(?m)^(\S+/etcd:\S+)$`, l.run(l.planes[0], "Roll back 1"))
 	for _, host := range l.planes {
-		l.run(host, "Roll back 1")
+		l.run(host, "Roll back 2", "IMAGE", image)
 	}
 	for _, host := range l.planes {
 		l.AwaitProgram(host, "etcd", l.etcd)
