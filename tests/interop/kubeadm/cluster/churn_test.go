@@ -64,7 +64,7 @@ func TestChurn(t *testing.T) {
 	c := cluster{node.StartWith(t, node.Ours(t)), t}
 	pids := map[string]int{}
 	for _, name := range []string{"etcd", "kube-apiserver"} {
-		pid, err := strconv.Atoi(c.process(c.Hosts[0], name))
+		pid, err := strconv.Atoi(c.PID(c.Hosts[0], name))
 		c.check(err)
 		pids[name] = pid
 	}
