@@ -25,7 +25,8 @@ fn fates(line: &str, file: &str, has_users: bool) -> Vec<(Fate, String)> {
 fn a_rollback_judges_a_setting_by_its_place() {
     use Fate::{Ends, Ignored, Rejected};
     let key = "ETCD_ENCRYPTION_KEY_FILE";
-    let cases: [(&str, &str, &[(Fate, &str)]); _] = [
+    type Fates<'a> = &'a [(Fate, &'a str)];
+    let cases: [(&str, &str, Fates<'_>); _] = [
         ("--config-file=f --ui ETCD_MAX_REQUEST_BYTES=1MB", "name: a", &[(Rejected, "--ui")]),
         ("--config-file=f", "max-request-bytes: '100'", &[(Rejected, "max-request-bytes")]),
         ("--max-request-bytes=1MB --max-request-bytes=100", "", &[(Rejected, "--max-request-bytes")]),

@@ -24,7 +24,7 @@ const TRACING: [&str; 3] = ["-qfzys0", "-e", "trace=fsync,fdatasync,write,pwrite
 /// Counts the syncs and pages of a member with `strace`, and the bytes that reach its disk. The latter include the
 /// file system's own writes.
 pub(super) fn run(bench: &Bench<'_>) -> Result<Vec<Figure>> {
-    let cluster = bench.start_with(bench.dir, 1, &[])?;
+    let cluster = bench.start_members(1)?;
     let puts = Load { value_bytes: 500, keys: 50, connections: 1, in_flight: 1, ..Load::new(Kind::Put) };
     load::run(&cluster.targets, &Load { requests: 200, ..puts })?;
     // Its output must not count as written by the member.

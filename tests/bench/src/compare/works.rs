@@ -129,9 +129,13 @@ pub(crate) const WORKS: &[Work] = &[
 
 impl Bench<'_> {
     pub(super) fn start(&self) -> Result<Cluster> {
-        let Bench { plan, command, dir, authority, core, .. } = *self;
+        self.start_members(self.plan.members)
+    }
+
+    pub(super) fn start_members(&self, members: usize) -> Result<Cluster> {
+        let Bench { command, dir, authority, core, .. } = *self;
         fs::create_dir_all(dir)?;
-        Cluster::set_up(&Setup { command, dir, members: plan.members, authority, core, flags: &[] })
+        Cluster::set_up(&Setup { command, dir, members, authority, core, flags: &[] })
     }
 
     fn etcd_rate(&self) -> Result<f64> {
