@@ -19,7 +19,7 @@ fn certificates_for_other_hosts_are_refused() {
     // Replaces the client certificate that other tests use.
     secure.good = leaf(&secure.root, for_names(&["good.example"]));
     let listeners = secure.listeners();
-    let cases: [(&str, &[&str]); 14] = [
+    let cases: [(&str, &[&str]); 13] = [
         ("another host", &["evil.example"]),
         ("a subdomain", &["evil.good.example"]),
         ("a parent domain", &["example"]),
@@ -30,7 +30,6 @@ fn certificates_for_other_hosts_are_refused() {
         ("a wildcard for a part of a label", &["g*.example"]),
         ("a wildcard for everything", &["*"]),
         ("another IPv6 address", &["::2"]),
-        ("an IPv4-mapped IPv6 address", &["::ffff:127.0.0.1"]),
         ("the IPv4 address", &["127.0.0.1"]),
         ("an address as text", &["0.0.0.1"]),
         ("only a common name", &[]),
@@ -45,6 +44,8 @@ fn certificates_for_other_hosts_are_refused() {
         params.distinguished_name.push(rcgen::DnType::CommonName, "good.example");
     });
     secure.assert_refused("the right name as common name", &listeners, &client(Some(&common)), REASON);
+    let mapped = leaf(&secure.root, for_names(&["::ffff:127.0.0.1"]));
+    secure.assert_refused("a mapped address", &listeners, &client(Some(&mapped)), "IPv4-mapped");
     let own = self_signed(for_names(&["good.example"]));
     secure.assert_refused(
         "the right name, but self-signed",
