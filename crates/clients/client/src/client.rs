@@ -36,8 +36,8 @@ impl Client {
     /// # Errors
     /// Returns `Endpoint` or `Tls`. A failed login returns the same errors as any other call.
     pub async fn open(settings: &Settings) -> Result<Client, Error> {
-        if let Some(client) = settings.reused.find(settings) {
-            return Ok(client);
+        if let Some(raw) = settings.reused.find(settings) {
+            return Ok(Client { raw, settings: Arc::new(settings.clone()) });
         }
         let raw = raw::Client::new(settings.to_raw()).map_err(|error| match error {
             BadEndpoint::Endpoint { endpoint, reason } => Error::Endpoint { endpoint, reason },
@@ -48,7 +48,7 @@ impl Client {
             let logged_in = tokio::time::timeout(settings.dial_timeout, client.raw.log_in()).await;
             logged_in.map_err(|_| Error::TimeUp(client.trouble()))??;
         }
-        settings.reused.keep(&client);
+        settings.reused.keep(settings, &client.raw);
         Ok(client)
     }
 
@@ -142,5 +142,26 @@ impl Client {
         role_grant_permission, "Auth/RoleGrantPermission", AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse, Write;
         /// Revokes a permission from a role.
         role_revoke_permission, "Auth/RoleRevokePermission", AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse, Write;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Reuse;
+
+    /// Without a login, opening a client connects to nothing.
+    #[tokio::test]
+    async fn only_equal_settings_share_a_client_and_only_for_a_while() {
+        let (reuse, plain) = (Reuse::default(), Settings::default());
+        let settings = Settings { reused: reuse.handle(), ..plain.clone() };
+        for opened in [&settings, &plain] {
+            Client::open(opened).await.unwrap();
+        }
+        let is_kept = |settings: &Settings| settings.reused.find(settings).is_some();
+        assert!(is_kept(&settings) && !is_kept(&plain) && !is_kept(&settings.only("127.0.0.1:1")));
+        assert!(!is_kept(&Settings { token: Some("other".into()), ..settings.clone() }));
+        drop(reuse);
+        assert!(!is_kept(&settings));
     }
 }

@@ -2,67 +2,49 @@
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use crate::{Client, Settings};
+use mainstay_client::raw::Client;
 
 /// Further clients are not kept. A survey needs up to three for each member.
 const KEPT_MAX: usize = 64;
 
-/// Keeps the clients that are opened with its [settings](Reuse::settings), until it is dropped.
+type Kept<Key> = Mutex<Vec<(Key, Client)>>;
+
+/// Keeps clients until it is dropped. Their settings are the keys.
 #[derive(Debug, Default)]
-pub struct Reuse(Arc<Mutex<Vec<Client>>>);
+pub struct Reuse<Key>(Arc<Kept<Key>>);
 
 /// Refers to a [`Reuse`], or by default to none.
 #[derive(Clone, Debug, Default)]
-pub struct Reused(Weak<Mutex<Vec<Client>>>);
+pub struct Reused<Key>(Weak<Kept<Key>>);
 
-impl Reuse {
-    /// With these settings, and those derived from them, [`Client::open`] returns the same client for equal settings.
-    #[must_use]
-    pub fn settings(&self, settings: &Settings) -> Settings {
-        Settings { reused: Reused(Arc::downgrade(&self.0)), ..settings.clone() }
+impl<Key> Reuse<Key> {
+    /// Equal settings with this handle get the same connections.
+    pub fn handle(&self) -> Reused<Key> {
+        Reused(Arc::downgrade(&self.0))
     }
 }
 
-impl PartialEq for Reused {
-    fn eq(&self, other: &Reused) -> bool {
+impl<Key> PartialEq for Reused<Key> {
+    fn eq(&self, other: &Reused<Key>) -> bool {
         self.0.ptr_eq(&other.0)
     }
 }
 
-impl Reused {
+impl<Key: Clone + PartialEq> Reused<Key> {
     /// A client whose last attempt has failed is not returned, so that the next error is that of a new connection.
-    pub(crate) fn find(&self, settings: &Settings) -> Option<Client> {
+    pub(crate) fn find(&self, key: &Key) -> Option<Client> {
         let kept = self.0.upgrade()?;
         let kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.iter().find(|client| client.settings() == settings && client.trouble().is_none()).cloned()
+        kept.iter()
+            .find(|(own, client)| own == key && client.trouble().is_none())
+            .map(|(_, client)| client.clone())
     }
 
-    pub(crate) fn keep(&self, client: &Client) {
+    pub(crate) fn keep(&self, key: &Key, client: &Client) {
         let Some(kept) = self.0.upgrade() else { return };
         let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.len() < KEPT_MAX {
-            kept.push(client.clone());
+            kept.push((key.clone(), client.clone()));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Without a login, opening a client connects to nothing.
-    #[tokio::test]
-    async fn only_equal_settings_share_a_client_and_only_for_a_while() {
-        let are_shared = async |one: &Settings, other: &Settings| {
-            let (one, other) = (Client::open(one).await.unwrap(), Client::open(other).await.unwrap());
-            std::ptr::eq(one.settings(), other.settings())
-        };
-        let (reuse, plain) = (Reuse::default(), Settings::default());
-        let settings = reuse.settings(&plain);
-        assert!(are_shared(&settings, &settings).await && !are_shared(&plain, &plain).await);
-        assert!(!are_shared(&settings, &settings.only("127.0.0.1:1")).await);
-        assert!(!are_shared(&settings, &Settings { token: Some("other".into()), ..settings.clone() }).await);
-        drop(reuse);
-        assert!(!are_shared(&settings, &settings).await);
     }
 }

@@ -69,7 +69,7 @@ pub struct Settings {
     /// Maximum size of replies in bytes.
     pub reply_bytes_max: usize,
     /// See [`Reuse`](crate::Reuse).
-    pub reused: Reused,
+    pub reused: Reused<Settings>,
 }
 
 impl fmt::Debug for Settings {

@@ -51,7 +51,7 @@ impl Survey {
     pub async fn take(settings: &Settings, http_endpoints: &str) -> Result<Survey, client::Error> {
         // Each member is asked several questions, and a connection costs more than a question.
         let reuse = Reuse::default();
-        let settings = &reuse.settings(settings);
+        let settings = &Settings { reused: reuse.handle(), ..settings.clone() };
         let (client, mut seen) = match roll::call(settings).await {
             Err(failed) if failed.is_unanswered() => {
                 let seen = roll::of_endpoints(settings).await;
