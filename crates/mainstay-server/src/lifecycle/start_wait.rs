@@ -51,7 +51,7 @@ impl StartWait<'_> {
             PeerUsages::new(&network.listen, peers.as_ref().and_then(|peers| peers.certificate.clone()));
         let cause =
             (self.awaited == Awaited::Founders).then(|| usages.examine(&node.advertise_peer_urls, false));
-        let findings = cause.flatten().into_iter().chain([self.awaited.finding()]);
+        let findings = [self.awaited.finding()].into_iter().chain(cause.flatten());
         let findings: Vec<_> = findings.map(|finding| finding.located(node.name.clone())).collect();
         self.announced.lock().ignore_poison().update(findings.clone(), Instant::now());
         *self.findings.lock().ignore_poison() = findings;
