@@ -30,7 +30,9 @@ func must[T any](result T, err error) T {
 }
 
 func main() {
-	encode := func(object runtime.Object) []byte { return must(runtime.Encode(protobuf.NewSerializer(nil, nil), object)) }
+	encode := func(object runtime.Object) []byte {
+		return must(runtime.Encode(protobuf.NewSerializer(nil, nil), object))
+	}
 	kind := func(name string) metav1.TypeMeta { return metav1.TypeMeta{APIVersion: "v1", Kind: name} }
 	meta := metav1.ObjectMeta{Namespace: "shop", Name: "a", UID: "5f0c1b9e-0000-4000-8000-000000000001"}
 	text := strings.Repeat("one line of settings\n", 20)
