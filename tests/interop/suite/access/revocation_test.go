@@ -180,7 +180,10 @@ func (e *episode) calls() []call {
 		return all
 	}
 	return append(all,
-		call{pb.Maintenance_Snapshot_FullMethodName, "maintenance/snapshot", &pb.SnapshotRequest{}, &pb.SnapshotResponse{}, nothingLater},
+		call{pb.Maintenance_Snapshot_FullMethodName, "maintenance/snapshot", &pb.SnapshotRequest{}, &pb.SnapshotResponse{}, roleRoot},
+		call{pb.Maintenance_Hash_FullMethodName, "maintenance/hash", &pb.HashRequest{}, &pb.HashResponse{}, roleRoot},
+		call{pb.Maintenance_HashKV_FullMethodName, "maintenance/hashkv", &pb.HashKVRequest{}, &pb.HashKVResponse{}, roleRoot},
+		call{pb.Maintenance_Defragment_FullMethodName, "maintenance/defragment", &pb.DefragmentRequest{}, &pb.DefragmentResponse{}, roleRoot},
 		call{pb.KV_Compact_FullMethodName, "kv/compaction", &pb.CompactionRequest{Revision: revision}, &pb.CompactionResponse{}, roleRoot},
 		call{pb.Maintenance_Alarm_FullMethodName, "maintenance/alarm", &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE}, &pb.AlarmResponse{}, roleRoot},
 		call{pb.Cluster_MemberUpdate_FullMethodName, "cluster/member/update", e.sameURLs(), &pb.MemberUpdateResponse{}, roleRoot},
@@ -298,6 +301,25 @@ func (e *episode) run(r revocation, hasToken, isBehind bool) {
 	if after := e.contents(); after != before {
 		e.Errorf("the store has changed from\n%s to\n%s", before, after)
 	}
+}
+
+// TestSnapshotOfASurvivor takes a snapshot as root from the last member, which no read barrier may prevent.
+func TestSnapshotOfASurvivor(t *testing.T) {
+	target := harness.MustTarget(t)
+	c := cluster{t, harness.StartCluster(t, nil, target, target, target)}
+	c.addRoot()
+	c.enableAuth()
+	survivor := c.Members[0].Client(t)
+	ctx := harness.WithToken(harness.Context(t, limit), c.logIn(survivor, "root"))
+	c.Members[1].Kill()
+	c.Members[2].Kill()
+	// A call that arrives before the member has noticed the loss times out.
+	for ctx.Err() == nil {
+		if _, err := of(survivor.Maintenance.Snapshot(ctx, &pb.SnapshotRequest{})).must(t).Recv(); err == nil {
+			return
+		}
+	}
+	t.Fatal("the survivor gives no snapshot")
 }
 
 // TestWatchesResume watches with etcd's client while authentication is enabled, and while the password

@@ -193,21 +193,27 @@ calls! {
 
 impl Request {
     /// Whether it changes the cluster, or reads it through the log, although its entry is not refused when users have
-    /// changed meanwhile. Writes of keys are, so only these calls must know of every revocation in advance.
-    pub(crate) fn needs_current_users(&self) -> bool {
-        matches!(
-            self,
+    /// changed meanwhile. Writes of keys are, so they need not know of every revocation in advance.
+    ///
+    /// Calls about the member's own file need that too, unless it `is_leaderless`. A snapshot of a survivor is the way out of
+    /// a lost quorum, and has nothing that was written after a revocation which the member has missed.
+    pub(crate) fn needs_current_users(&self, is_leaderless: bool) -> bool {
+        match self {
             Request::Auth(_)
-                | Request::Compact(_)
-                | Request::Alarm(_)
-                | Request::LeaseGrant(_)
-                | Request::LeaseRevoke(_)
-                | Request::MemberAdd(_)
-                | Request::MemberRemove(_)
-                | Request::MemberUpdate(_)
-                | Request::MemberPromote(_)
-                | Request::MoveLeader(_)
-        )
+            | Request::Compact(_)
+            | Request::Alarm(_)
+            | Request::LeaseGrant(_)
+            | Request::LeaseRevoke(_)
+            | Request::MemberAdd(_)
+            | Request::MemberRemove(_)
+            | Request::MemberUpdate(_)
+            | Request::MemberPromote(_)
+            | Request::MoveLeader(_) => true,
+            Request::Snapshot(_) | Request::Defragment(_) | Request::Hash(_) | Request::HashKv(_) => {
+                !is_leaderless
+            }
+            _ => false,
+        }
     }
 }
 

@@ -20,7 +20,7 @@ use super::{
     read::Read,
 };
 use crate::api::{
-    AuthCall, Error, MaybeCaller,
+    AuthCall, Error, MaybeCaller, Outage,
     call::{Reply, Request},
     port::ReplyTo,
     write::Draft,
@@ -39,9 +39,10 @@ impl From<Failure> for Error {
 impl Core {
     pub(super) fn call(&mut self, reply_to: ReplyTo, caller: MaybeCaller, request: Request) {
         let is_client = caller.as_ref().is_some_and(|caller| !caller.internal);
+        let is_leaderless = self.leadership.outage == Some(Outage::NoLeader);
         match self.identify(&caller) {
             Ok(Identity::Known(subject))
-                if is_client && !subject.user.is_empty() && request.needs_current_users() =>
+                if is_client && !subject.user.is_empty() && request.needs_current_users(is_leaderless) =>
             {
                 self.read_after_barrier(reply_to, caller, Read::Users(Box::new(request)));
             }
