@@ -67,7 +67,7 @@ func TestPracticeCopy(t *testing.T) {
 	said := parse[struct {
 		Next int64 `json:"next_revision"`
 	}](t, mainstay(t, "restore", "--from", target, "--data-dir", filepath.Join(t.TempDir(), "data"), "-o", "json"))
-	if said.Next < highest+1_000_000_000 {
+	if said.Next < highest+100_000 {
 		t.Errorf("a restored cluster begins at %d, and the copy has reached %d", said.Next, highest)
 	}
 }

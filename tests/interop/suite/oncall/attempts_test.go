@@ -1,30 +1,45 @@
 package oncall
 
 import (
+	"context"
 	"fmt"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// restoreTwice loses the cluster, and gives up a first attempt that clients have used, but that never wrote to the backup.
+// restoreTwice loses the cluster, and gives up attempts that clients have used, but that never wrote to the backup. The first is a
+// restore or a recovery, and each further one a recovery of the one before.
 func (c *cluster) restoreTwice(choice int) {
 	c.awaitBackup()
 	c.killAll()
-	first, stored := c.members[0], c.expected.clone()
+	first, all, stored := c.members[0], c.members, c.expected.clone()
 	first.lacksBackup = true
-	if choice%2 == 1 && len(c.members) > 1 {
-		if said := c.recoverFrom(first, acceptLoss); said.err != nil {
-			c.fault("stuck", "the recovery is refused: %s", said.text())
+	for attempt := range 1 + choice/2%2 {
+		first.kill()
+		if attempt > 0 || choice%2 == 1 && len(all) > 1 {
+			if said := c.recoverFrom(first, acceptLoss); said.err != nil {
+				c.fault("stuck", "the recovery is refused: %s", said.text())
+			}
+			c.start(first)
+		} else {
+			c.restore(first)
 		}
-		c.start(first)
-	} else {
-		c.restore(first)
+		c.awaitVoters(first, 1)
+		c.members = all[:1]
+		c.writeKeys(choice)
+		if attempt == 0 && choice/2%2 == 1 {
+			// A plan has a recovery only for a cluster that has lost its quorum.
+			c.insist(func(ctx context.Context, k *harness.Client) error {
+				_, err := k.Cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{c.scratch.peerURL()}})
+				return err
+			})
+		}
+		// Nobody gives a cluster up within a second of its making.
+		time.Sleep(time.Second)
 	}
-	c.awaitVoters(first, 1)
-	all := c.members
-	c.members = all[:1]
-	c.writeKeys(choice)
-	// Nobody gives a cluster up within a second of its making.
-	time.Sleep(time.Second)
 	c.members, c.expected, first.lacksBackup = all, stored, false
 
 	said := c.restore(first)

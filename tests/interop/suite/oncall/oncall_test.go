@@ -101,6 +101,7 @@ var scripts = []struct{ name, check, text string }{
 	{"old-users", "users-unsaid", "lone lone; lose-cluster prod 21"},
 	{"second-restore", "revision-reused", "lone lone; restore-twice prod 0; restore-twice prod 0"},
 	{"restore-after-recovery", "revision-reused", "three lone; restore-twice prod 1; restore-twice prod 1"},
+	{"restore-recover-restore", "revision-reused", "lone lone; restore-twice prod 2"},
 	{"copied-database", "copy-stale", "lone lone; copy-db prod 0; copy-db prod 0; copy-db prod 1"},
 }
 

@@ -1,12 +1,17 @@
 //! The revision at which a restored, recovered or migrated cluster begins. It must be above all revisions that clients have
-//! seen, also those of an earlier attempt that has left no record. So it grows with the clock, faster than clusters write.
+//! seen, also those of earlier attempts that have left no record.
+//!
+//! So every such cluster begins at a revision that only depends on the date, and that grows faster than clusters write. None
+//! is ever ahead of it, however many recoveries have led to it.
 
 use super::time::{DAY, Time};
 
-/// The smallest jump. No cluster writes this many revisions after its last backup.
+/// No cluster writes this many revisions after its last backup, so only a jump leads above it.
 pub(crate) const RAISED_BY: i64 = 1_000_000_000;
 /// What each millisecond adds.
 const PER_MILLISECOND: i64 = 100;
+/// The smallest jump.
+const JUMP_MIN: i64 = 1000 * PER_MILLISECOND;
 /// Jumps are multiples of this, by which readers of a lineage tell a jump alone from one with unknown changes after it.
 const STEP: i64 = 10_000;
 /// The beginning of 2026.
@@ -22,17 +27,21 @@ const CEILING: i64 = 90_000_000_000_000;
 #[must_use]
 pub fn raised_revision(newest: i64, written: Option<Time>, now: Time) -> Option<i64> {
     let since = |time: Time, max: u64| now.since(time).min(max).cast_signed() * PER_MILLISECOND;
-    let by_age = RAISED_BY + written.map_or(0, |time| since(time, SINCE_WRITTEN_MAX));
-    // The age alone would let a second attempt from fresher data begin lower than the first.
-    let by_date = since(EPOCH, SINCE_EPOCH_MAX).saturating_sub(newest);
-    let jump = by_age.max(by_date).min(CEILING.saturating_sub(newest)).max(RAISED_BY);
+    let of_date = since(EPOCH, SINCE_EPOCH_MAX);
+    let jump = if of_date > newest.max(RAISED_BY) {
+        (of_date - newest).max(JUMP_MIN)
+    } else {
+        // This clock is behind, or an earlier one was ahead. With the age, a second attempt still begins higher.
+        let by_age = RAISED_BY + written.map_or(0, |time| since(time, SINCE_WRITTEN_MAX));
+        by_age.min(CEILING.saturating_sub(newest)).max(RAISED_BY)
+    };
     newest.checked_add(jump - jump % STEP)
 }
 
 /// Whether the revisions from `first`, which follows the end of a lineage, to `last` are exactly those that a jump skips.
 pub(crate) fn is_jump(first: i64, last: i64) -> bool {
     let skipped = last - first + 1;
-    skipped >= RAISED_BY && skipped % STEP == 0
+    last >= RAISED_BY && skipped >= JUMP_MIN && skipped % STEP == 0
 }
 
 #[cfg(test)]
@@ -57,9 +66,27 @@ mod tests {
         }
     }
 
+    proptest::proptest! {
+        #[test]
+        fn each_recovery_begins_above_all_earlier_ones_whichever_it_knows_of(
+            steps in proptest::collection::vec((0..99usize, 0..99i64, 2 * SECOND..HOUR, 0..80i64), 1..9),
+        ) {
+            // The first and last revision of each cluster, and when it began.
+            let mut clusters = vec![(1, 5000, NOW)];
+            let mut now = NOW;
+            for (source, known_percent, lifetime, writes_per_millisecond) in steps {
+                let (first, last, begun) = clusters[source % clusters.len()];
+                let start = raised_revision(first + (last - first) * known_percent / 100, Some(begun), now).unwrap();
+                proptest::prop_assert!(clusters.iter().all(|&(_, last, _)| start > last));
+                clusters.push((start, start + lifetime.cast_signed() * writes_per_millisecond, now));
+                now = Time(now.0 + lifetime);
+            }
+        }
+    }
+
     #[test]
-    fn attempts_from_a_cluster_that_was_just_restored_grow_too() {
-        let newest = raised_revision(50, None, NOW).unwrap() + 7;
+    fn attempts_after_a_clock_that_was_ahead_grow_too() {
+        let newest = raised_revision(50, None, after(DAY)).unwrap() + 7;
         let [first, second] = [1, 2].map(|n| raised_revision(newest, Some(NOW), after(n * SECOND)).unwrap());
         assert_eq!([first - newest, second - first], [RAISED_BY + 100_000, 100_000]);
     }
@@ -84,6 +111,8 @@ mod tests {
         for start in [raised_revision(53, Some(NOW), after(4567)).unwrap(), 53 + RAISED_BY] {
             assert!(is_jump(54, start) && !is_jump(54, start + 1) && !is_jump(53, start));
         }
-        assert!(!is_jump(1, STEP));
+        let first = raised_revision(53, None, NOW).unwrap();
+        assert!(is_jump(first + 1, raised_revision(first, Some(NOW), after(200)).unwrap()));
+        assert!(!is_jump(1, JUMP_MIN));
     }
 }

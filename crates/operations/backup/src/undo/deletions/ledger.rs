@@ -77,10 +77,9 @@ impl<'a> Ledger<'a> {
             Event::Reached(revision) => (self.stored_until, self.found.is_behind) = (revision, false),
             Event::Gap { first, last } => {
                 // A restore raises the revision, and nothing happens in those that it skips.
-                let is_restore = last - first > RAISED_BY / 2;
-                self.is_new_lineage &= !is_restore;
+                self.is_new_lineage &= last < RAISED_BY;
                 self.forget_unrelated();
-                if !is_restore || !crate::decide::jump::is_jump(first, last) {
+                if !crate::decide::jump::is_jump(first, last) {
                     self.found.is_behind = self.stored_until > 0;
                     self.gaps.push((first, last));
                 }
