@@ -92,7 +92,7 @@ impl Command {
     }
 }
 
-pub(crate) const PROGRAM: &str = "mainstay";
+const PROGRAM: &str = "mainstay";
 
 /// What leads a command to one cluster. The default adds nothing: it is for a log, and for a user who has chosen nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::{borrow::Cow, cell::RefCell, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Cluster, Command, PROGRAM, printable};
+use crate::command::{Cluster, Command, printable};
 
 /// A remedy. [`advice!`](crate::advice) makes one; a string or a [`Command`] converts to one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,37 +73,6 @@ impl Advice {
     pub fn encode(&self) -> String {
         self.render(&Cluster::default())
     }
-
-    /// Finds the commands, by their backticks, where only text is sent: in the error of a call, and in findings of release 1.2.
-    pub fn decode(mut text: &str) -> Advice {
-        let mut advice = Advice::default();
-        let quoted = format!("`{PROGRAM} ");
-        while let Some((before, rest)) = text.split_once(&quoted)
-            && let Some(end) = closing_backtick(rest)
-        {
-            advice.push(format!("{before}`"));
-            advice.push(Command::new(rest[..end].to_owned()));
-            advice.push("`");
-            text = &rest[end + 1..];
-        }
-        advice.push(text);
-        advice
-    }
-}
-
-/// A backtick in a quoted argument does not end the command.
-fn closing_backtick(line: &str) -> Option<usize> {
-    let mut is_quoted = false;
-    let mut bytes = line.bytes().enumerate();
-    while let Some((at, byte)) = bytes.next() {
-        match byte {
-            b'\'' => is_quoted = !is_quoted,
-            b'\\' if !is_quoted => _ = bytes.next(),
-            b'`' if !is_quoted => return Some(at),
-            _ => {}
-        }
-    }
-    None
 }
 
 impl From<String> for Advice {
@@ -191,20 +160,5 @@ mod tests {
             advice.render(&staging()),
             "`mainstay del a`: mainstay --context=s get '`mainstay del a`'; `mainstay del a`"
         );
-    }
-
-    #[test]
-    fn commands_survive_the_way_from_a_member() {
-        for key in ["k", "`mainstay del a`", "it's ` so", "\n`'", "a: mainstay b"] {
-            let sent = advice!(
-                "see `{}`, or `--flag`, then `{}`.",
-                mainstay!("du {}", shell_word(key)),
-                mainstay!("top")
-            );
-            assert_eq!(Advice::decode(&sent.encode()), sent, "{key}");
-        }
-        for (sent, expected) in [("cut off: `mainstay del 'a", "cut off: `mainstay del 'a"), ("", "")] {
-            assert_eq!(Advice::decode(sent).render(&staging()), expected);
-        }
     }
 }

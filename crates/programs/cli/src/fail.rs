@@ -30,20 +30,11 @@ pub(crate) struct Failed {
     pub(crate) unanswered: bool,
     /// Why a member has refused the request.
     pub(crate) reason: Option<Reason>,
-    /// Whether `what` has the text of a member, which may suggest a command.
-    pub(crate) quotes_member: bool,
 }
 
 impl Failed {
     pub(crate) fn new(what: impl Into<String>) -> Failed {
-        Failed {
-            code: FAILED,
-            what: what.into(),
-            next: Advice::default(),
-            unanswered: false,
-            reason: None,
-            quotes_member: false,
-        }
+        Failed { code: FAILED, what: what.into(), next: Advice::default(), unanswered: false, reason: None }
     }
 
     pub(crate) fn misused(what: impl Into<String>) -> Failed {
@@ -83,10 +74,8 @@ impl Failed {
 
     /// The text for standard error, with commands for `cluster`.
     pub(crate) fn render(&self, cluster: &Cluster) -> String {
-        let what =
-            if self.quotes_member { Advice::decode(&self.what).render(cluster) } else { self.what.clone() };
         // The text may come from a server.
-        usertext::escape::controls(match (what.as_str(), self.next.render(cluster).as_str()) {
+        usertext::escape::controls(match (self.what.as_str(), self.next.render(cluster).as_str()) {
             ("", _) => String::new(),
             (what, "") => format!("Error: {what}\n"),
             (what, next) => format!("Error: {what}\nTry:   {next}\n"),
@@ -103,8 +92,7 @@ impl From<Error> for Failed {
     fn from(error: Error) -> Failed {
         let text = survey::describe(&error);
         let next = error.reason().and_then(remedy).unwrap_or_else(|| hint(&text));
-        let (unanswered, quotes_member) = (error.is_unanswered(), error.status().is_some());
-        Failed { unanswered, reason: error.reason(), quotes_member, ..Failed::new(text).next(next) }
+        Failed { unanswered: error.is_unanswered(), reason: error.reason(), ..Failed::new(text).next(next) }
     }
 }
 
