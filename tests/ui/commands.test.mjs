@@ -98,6 +98,7 @@ test('fleet shows them on a page', async () => {
     await page.getByRole('heading', { name: '3 of 4 clusters need attention' }).waitFor();
     await page.getByText(/3 failing, 0 with warnings, 1 healthy\. Last checked at .* UTC/).waitFor();
     await page.getByRole('heading', { name: '<b>at risk</b>' }).waitFor();
+    assert.equal(await page.getByRole('link', { name: 'well' }).getAttribute('href'), `${clusters.well.members[0].url}/ui/`);
     await isAccessible(page, 'the fleet');
     const targets = await (await fetch(`${url}discovery`)).json();
     assert.equal(targets.length, 4);

@@ -12,6 +12,7 @@ pub(crate) struct Setup {
     pub(crate) backup: Option<Arc<Known>>,
     pub(crate) ignored: Vec<config::Ignored>,
     pub(crate) shared: doctor::SharedSettings,
+    pub(crate) has_ui: bool,
     pub(crate) next_start: crate::findings::NextStart,
     pub(crate) embedded: Embedded,
 }

@@ -104,6 +104,7 @@ impl Prepared {
             backup: known,
             ignored,
             shared,
+            has_ui: settings.monitoring.ui,
             next_start: crate::findings::NextStart::of(&settings, plan::dry_start::check_settings),
             embedded,
         };

@@ -128,6 +128,7 @@ impl Running {
             backup,
             ignored: Vec::new(),
             shared: Default::default(),
+            has_ui: plan.network.ui,
             next_start: Default::default(),
             embedded: Embedded::default(),
         };

@@ -49,7 +49,7 @@ pub(crate) fn start(
     let doctor = Box::new(move |seen: &[Seen]| for_page.of_cluster(seen));
     let for_report = Arc::clone(findings);
     let known = setup.backup.clone();
-    let settings = setup.shared.clone();
+    let (settings, has_ui) = (setup.shared.clone(), setup.has_ui);
     let complete = Box::new(move |figures: Report| {
         let placement = placement.report();
         Report {
@@ -59,6 +59,7 @@ pub(crate) fn start(
             placement: Some(placement),
             findings: for_report.own(),
             settings: settings.clone(),
+            has_ui,
             sync_seconds: for_report.slow_sync_seconds().unwrap_or(figures.sync_seconds),
             ..figures
         }

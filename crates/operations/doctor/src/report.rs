@@ -94,6 +94,8 @@ pub struct Report {
     pub up_seconds: u64,
     /// Whether it enforces the limits of prefixes and users.
     pub enforces_quotas: bool,
+    /// Whether it serves the web UI.
+    pub has_ui: bool,
     /// The active alarms of the cluster.
     pub alarms: Vec<Alarm>,
     /// Whether the backup that it keeps can be restored; `None` if it keeps none.

@@ -40,6 +40,8 @@ struct Report {
     problems: Vec<Problem>,
     /// The members, as targets for Prometheus.
     targets: Vec<Target>,
+    /// The address of the web UI at a member that answers, if one serves it.
+    web_ui: Option<String>,
     /// Whether its backup can be restored, if it has a Mainstay backup.
     backup: Option<backup::Summary>,
     /// The Raft term, if a member answers and none keeps events.

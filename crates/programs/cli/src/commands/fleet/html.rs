@@ -78,9 +78,11 @@ fn card(report: &Report) -> String {
         )
     };
     let troubles: String = report.problems.iter().map(trouble).collect();
+    let name = escaped(&report.name);
+    let link = report.web_ui.as_ref().map(|url| format!("<a href=\"{}\">{name}</a>", escaped(url)));
     format!(
         "<li class=\"is-{tone}\"><p class=\"word {tone}\">{word}</p><h2>{}</h2><p class=\"muted\">{}</p>{}</li>",
-        escaped(&report.name),
+        link.as_deref().unwrap_or(&name),
         escaped(&report.line()),
         if troubles.is_empty() { troubles } else { format!("<dl>{troubles}</dl>") }
     )
@@ -103,6 +105,7 @@ mod tests {
             releases: vec![],
             problems,
             targets: vec![],
+            web_ui: None,
             backup: None,
             term: None,
         }

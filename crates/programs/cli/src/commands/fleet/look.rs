@@ -6,6 +6,7 @@ use advice::{advice, mainstay};
 use backup::{Coverage, Summary, Verdict};
 use client::Endpoint;
 use doctor::{Depth, Finding, Kind, Seen, Weight, states};
+use routes::Route;
 use survey::{Releases, Survey};
 
 use super::{Problem, Report, Target, backups::Found, file::Cluster};
@@ -74,6 +75,7 @@ fn report(cluster: &Cluster, survey: &Survey, found: Option<&Found>) -> Report {
         releases: Releases::of_reports(seen).distinct(),
         problems,
         targets: targets(cluster, seen),
+        web_ui: web_ui(cluster, seen),
         backup,
         term: reports().map(|report| report.term).max().filter(|_| is_etcd),
     }
@@ -101,6 +103,15 @@ fn of_snapshots(cluster: &Cluster, found: &Found) -> Option<Problem> {
     );
     let finding = doctor::of_backup(&Summary::brief(verdict, None, None, backup::clock()))?;
     Some(Problem { since, ..Problem::of(Finding { what, next, ..finding }, cluster) })
+}
+
+fn web_ui(cluster: &Cluster, seen: &[Seen]) -> Option<String> {
+    let (member, _) =
+        states(seen).filter(|(_, report)| report.has_ui).max_by_key(|(_, report)| report.has_leader())?;
+    let address =
+        cluster.http_endpoints.split(',').find(|address| !address.is_empty()).unwrap_or(&member.endpoint);
+    let Endpoint { authority, secure, .. } = Endpoint::parse(address, cluster.settings.secure).ok()?;
+    Some(format!("{}://{authority}{}", if secure { "https" } else { "http" }, Route::UiFiles.path()))
 }
 
 /// The targets for Prometheus: the members' client URLs, or the endpoints from the file if the URLs are unknown.

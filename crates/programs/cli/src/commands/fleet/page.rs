@@ -203,6 +203,7 @@ mod tests {
             releases: vec![],
             problems: vec![],
             targets,
+            web_ui: None,
             backup: None,
             term: None,
         }
