@@ -273,7 +273,7 @@ impl Findings {
         let mut found = doctor::as_seen_by(self.summary.member_id.0, seen);
         self.belonging.drop_guesses(&mut found);
         if self.summary.leader().is_some() {
-            found.extend(doctor::of_writers(*lock(&self.writers), seen));
+            found.extend(doctor::of_writers(&lock(&self.writers), seen));
         }
         let quotas = self.summary.quotas();
         found.extend(doctor::of_quotas_in_public(&quotas));

@@ -143,7 +143,8 @@ impl Known {
         let mut summary = state.inspection.as_ref().filter(|_| !state.is_stopping)?.coverage.summary();
         summary.until = state.safe();
         summary.details.push(format!("the location was last checked at {}", summary.checked));
-        Some(MemberAnswer { writes: state.writes, member: self.member.clone(), summary })
+        let location_id = Some(self.target.id());
+        Some(MemberAnswer { writes: state.writes, member: self.member.clone(), location_id, summary })
     }
 
     /// The data of the page, as JSON. Times are in milliseconds since 1970.

@@ -356,7 +356,8 @@ impl Target {
     }
 
     /// Stands for the target in the names of etcd keys. It must be the same in all releases.
-    pub(crate) fn id(&self) -> String {
+    #[must_use]
+    pub fn id(&self) -> String {
         format!("{:08x}", crc32c::crc32c(self.url.as_bytes()))
     }
 

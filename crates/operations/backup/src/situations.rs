@@ -196,7 +196,7 @@ impl World {
     fn verdict_of_cluster(&self) -> Verdict {
         let answer = |disk, writes: bool| {
             let summary = self.inspect(disk, true).summary();
-            MemberAnswer { writes, member: writes.to_string(), summary }
+            MemberAnswer { writes, member: writes.to_string(), location_id: None, summary }
         };
         let reader = (self.mutant != Some(Mutant::OwnWitness)).then(|| answer(&self.readers, false));
         MemberAnswer::of_cluster(reader.into_iter().chain([answer(&self.writers, true)])).unwrap().verdict

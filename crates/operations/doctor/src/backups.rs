@@ -3,6 +3,7 @@
 use advice::{advice, mainstay};
 use backup::{MemberAnswer, Summary, Verdict, Writers};
 use cmdline::text::shown;
+use usertext::escape::shell_word;
 
 use crate::{Action, Finding, Kind, Seen, Step, Weight, states};
 
@@ -20,7 +21,9 @@ pub fn backup_of(seen: &[Seen]) -> Option<Summary> {
 pub fn of_backup(backup: &Summary) -> Option<Finding> {
     let (weight, why) = match backup.verdict {
         Verdict::Current => return None,
-        verdict if verdict.loses_writes() => (Weight::Fail, WRITES_LOST),
+        verdict if verdict.loses_writes() => {
+            (Weight::Fail, "if the cluster were lost now, writes would be lost with it")
+        }
         _ => (Weight::Warn, "a restore may fail when it is needed"),
     };
     let what = [&backup.headline].into_iter().chain(&backup.details).map(|text| shown(text.as_bytes()));
@@ -35,22 +38,29 @@ pub fn of_backup(backup: &Summary) -> Option<Finding> {
     })
 }
 
-const WRITES_LOST: &str = "if the cluster were lost now, writes would be lost with it";
-
-/// The finding if a continuous backup has lost its writer. Everybody may read it, so it names no location. A backup that has
-/// moved leaves its old location behind, so that is no finding while another one is written.
-pub fn of_writers(writers: Writers, seen: &[Seen]) -> Option<Finding> {
-    // A member with `--backup-to` is about to write, or reports why it cannot.
-    (writers == Writers::Stopped && backup_of(seen).is_none()).then(|| Finding {
-        kind: Kind::BackupStopped,
-        weight: Weight::Fail,
-        what: "the cluster had a continuous backup, and nothing writes it any more".into(),
-        at: Vec::new(),
-        why: WRITES_LOST.into(),
-        next: advice!(
-            "give the members their `--backup-to` again, or start the separate writer. If the backup has ended on purpose, run `{}`",
-            mainstay!("del --prefix {}", Writers::MARKS)
-        ),
-        cure: Vec::new(),
-    })
+/// A finding for each continuous backup that has lost its writer. Everybody may read it, so it names no location.
+pub fn of_writers(writers: &Writers, seen: &[Seen]) -> Vec<Finding> {
+    // A member with `--backup-to` is about to write there, or reports why it cannot.
+    let is_kept = |id: &String| {
+        let mut answers = states(seen).filter_map(|(_, report)| report.backup.as_ref());
+        answers.any(|answer| answer.location_id.as_ref().is_none_or(|kept| kept == id))
+    };
+    let finding = |id: &String| {
+        let mark = format!("{}{id}", Writers::MARKS);
+        let mark = shell_word(&mark);
+        Finding {
+            kind: Kind::BackupStopped,
+            weight: Weight::Fail,
+            what: "the cluster had a continuous backup, and nothing writes it any more".into(),
+            at: Vec::new(),
+            why: "its location lacks the writes since then".into(),
+            next: advice!(
+                "give the members their `--backup-to` again, or start the separate writer; `{}` has the location. If that backup has moved or ended on purpose, run `{}`",
+                mainstay!("get {mark}"),
+                mainstay!("del {mark}")
+            ),
+            cure: Vec::new(),
+        }
+    };
+    writers.stopped.iter().filter(|id| !is_kept(id)).map(finding).collect()
 }

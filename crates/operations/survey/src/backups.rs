@@ -83,8 +83,12 @@ mod tests {
     fn the_progress_of_the_writer_counts_only_while_the_others_agree() {
         let summary = |verdict, until| Summary::brief(verdict, Some(Time(until)), None, Time(9));
         let mut seen = members("u");
-        seen[0].status.as_mut().unwrap().backup =
-            Some(MemberAnswer { writes: true, member: "m1".into(), summary: summary(Verdict::Current, 9) });
+        seen[0].status.as_mut().unwrap().backup = Some(MemberAnswer {
+            writes: true,
+            member: "m1".into(),
+            location_id: None,
+            summary: summary(Verdict::Current, 9),
+        });
         assert_eq!(with_progress(summary(Verdict::Current, 5), &seen).until, Some(Time(9)));
         assert_eq!(with_progress(summary(Verdict::Unconfirmed, 5), &seen).until, Some(Time(5)));
     }

@@ -80,7 +80,7 @@ impl Survey {
             found.extend(quotas::look(client, &seen).await);
             // For a user who may not read these keys, the members tell.
             writers = client.range(Writers::request()).await.ok().map(|reply| Writers::of(&reply));
-            found.extend(writers.and_then(|writers| doctor::of_writers(writers, &seen)));
+            found.extend(writers.iter().flat_map(|writers| doctor::of_writers(writers, &seen)));
         } else if !Quorum::of(&seen).is_lost() {
             let next = "run the command with the endpoints of all members, and start those that are down";
             found.push(no_quorum("no member that can be asked confirms a quorum", next));

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -100,13 +102,18 @@ var mishaps = []mishap{
 			c.launch(m)
 			c.check(c.await(m))
 		}
-		c.eventually(func() error { return c.says(c.root, "doctor", "del --prefix mainstay/backup/memory/") })
+		c.eventually(func() error { return c.says(c.root, "doctor", "del mainstay/backup/memory/") })
 		c.expect(c.root, 0, "member ok-to-stop m1 --wait")
 	}, mend: func(c *cluster, _ *member) {
-		c.expect(c.root, 0, "del --prefix mainstay/backup/memory/ --yes")
+		c.endBackup()
 		// A single backup is no promise of more.
 		c.expect(c.root, 0, "backup now --to single --encrypt-to none")
 	}},
+	{name: "second-backup-ended", finding: "backup-stopped", fits: protected, isSlow: true, act: func(c *cluster, _ *member) {
+		writer := starter.Run(c, c.command(c.root, "backup", "run", "--to", "second", "--encrypt-to", "none"))
+		c.eventually(func() error { return c.says(c.root, "get --prefix mainstay/backup/memory/", "second") })
+		c.check(writer.Stop(limit))
+	}, mend: func(c *cluster, _ *member) { c.endBackup() }},
 	{name: "half-a-certificate", finding: "tls-files", fits: secured, endsStart: true, act: func(c *cluster, m *member) {
 		c.check(os.Truncate(m.path("server.crt"), 300))
 		// Even before the member's next check.
@@ -153,4 +160,9 @@ func accuse(c *cluster, m *member) {
 	c.check(err)
 	_, err = client.Maintenance.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: status.Header.MemberId, Alarm: pb.AlarmType_CORRUPT})
 	c.check(err)
+}
+
+// endBackup runs the command with which doctor lets an operator say that a backup has ended.
+func (c *cluster) endBackup() {
+	c.expect(c.root, 0, regexp.MustCompile(`del mainstay/backup/memory/\w+`).FindString(c.expect(c.root, 3, "doctor")))
 }

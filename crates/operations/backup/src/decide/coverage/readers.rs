@@ -12,6 +12,9 @@ pub struct MemberAnswer {
     pub writes: bool,
     /// The member's name.
     pub member: String,
+    /// The id of its location, as in [`Writers`](crate::Writers); `None` if it does not tell.
+    #[serde(default)]
+    pub location_id: Option<String>,
     /// The member's findings about the target.
     #[serde(flatten)]
     pub summary: Summary,
@@ -125,7 +128,7 @@ mod tests {
         let until = Some(Time(if member == "w" { 9000 } else { 5000 }));
         let summary =
             Summary { lineage: Some(lineage(number)), ..Summary::brief(verdict, until, Some(7), Time(9000)) };
-        MemberAnswer { writes: member == "w", member: member.to_owned(), summary }
+        MemberAnswer { writes: member == "w", member: member.to_owned(), location_id: None, summary }
     }
 
     fn beside_writer(readers: &[MemberAnswer]) -> Summary {
