@@ -39,9 +39,9 @@ const PARTS: [(&str, &str); 16] = [
     ("threads", "threads"),
     (wide::PART, ""),
     (KILLS, "-rows kill,kills"),
-    (SOAK, "soak"),
+    (SOAK, "soak --nodes 50000 --stored-percent 5 --compaction-secs 30 --minutes 3"),
 ];
-/// The soak test needs 55 GB and 40 minutes, so it only runs when it is named.
+/// The soak test needs 30 GB and ten minutes, so it only runs when it is named.
 const SOAK: &str = "soak";
 /// Its options are those of the interop suite's `cmd/apiservers`.
 const APISERVER: &str = "apiserver";
@@ -206,7 +206,9 @@ pub(crate) fn run(words: &[String]) -> Result<bool> {
             continue;
         } else {
             // The figures of a run that missed a target are stored too.
-            Command::new(tools()?.bench).args([words, &mainstay]).stderr(Stdio::inherit()).output()?.stdout
+            let mut words = Vec::from_iter(words.split(' '));
+            words.insert(1, &mainstay);
+            Command::new(tools()?.bench).args(words).stderr(Stdio::inherit()).output()?.stdout
         };
         let mut figures: Value =
             serde_json::from_slice(&figures).with_context(|| format!("measuring {name} has failed"))?;

@@ -12,33 +12,7 @@ use mainstay_cache::Cache;
 use mainstay_client::Client;
 use tokio::time::sleep;
 
-/// The ratio between two steps of the histogram of delays.
-const STEP: f64 = 1.05;
-const STEPS: usize = 512;
-
-struct Delays([u64; STEPS]);
-
-impl Delays {
-    fn add(&mut self, delay: Duration) {
-        let step = (delay.as_micros().max(1) as f64).log(STEP) as usize;
-        self.0[step.min(STEPS - 1)] += 1;
-    }
-
-    fn count(&self) -> u64 {
-        self.0.iter().sum()
-    }
-
-    /// The delay at the quantile `part`, in microseconds.
-    fn part(&self, part: f64) -> u64 {
-        let mut left = (self.count() as f64 * part) as u64;
-        let step = self.0.iter().position(|count| {
-            let here = left < *count;
-            left = left.saturating_sub(*count);
-            here
-        });
-        STEP.powi(step.unwrap_or_default() as i32) as u64
-    }
-}
+use crate::delays::Delays;
 
 /// The time at which a value was sent, in nanoseconds. Values start with it.
 fn sent(value: &[u8]) -> Option<u64> {
@@ -54,7 +28,7 @@ pub(crate) fn run(endpoint: &str, prefix: &str, watchers: u64, seconds: u64) -> 
         let client = Client::connect(endpoint).await?;
         let cache = Cache::open(&client, prefix).await?;
         let now = cache.any();
-        let delays = Arc::new(Mutex::new(Delays([0; STEPS])));
+        let delays = Arc::new(Mutex::new(Delays::default()));
         for _ in 0..watchers {
             let mut follower = cache.follow(now.revision());
             let delays = Arc::clone(&delays);
@@ -84,10 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delays_are_counted_within_five_percent() {
-        let mut delays = Delays([0; STEPS]);
-        (1..=1000).for_each(|micros| delays.add(Duration::from_micros(micros)));
-        assert!((470..=530).contains(&delays.part(0.5)) && (930..=1000).contains(&delays.part(0.99)));
+    fn a_value_begins_with_its_time() {
         assert_eq!(sent(b"1700000000000000000 xxx"), Some(1_700_000_000_000_000_000));
     }
 }

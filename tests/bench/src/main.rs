@@ -12,6 +12,7 @@ mod alarm;
 mod authority;
 mod client;
 mod compare;
+mod delays;
 mod disk;
 mod fanout;
 mod floor;
@@ -47,7 +48,7 @@ const USAGE: &str = "usage:
   bench followers ADDRESS PREFIX WATCHERS SECS           readers of one cache, for tests/interop/suite/cmd/caches
   bench scale SERVER [--keys N] [--value BYTES] [--rate N]   ten million keys; 60 GB free at TMPDIR
   bench large SERVER [--gb N]                            puts beside a compaction, a backup and a restore; 80 GB free at TMPDIR
-  bench soak SERVER [--gb N] [--minutes N] [--compaction-secs N]   the load of 100,000 nodes; 55 GB free at TMPDIR
+  bench soak SERVER [--nodes N] [--stored-percent N] [--minutes N] [--compaction-secs N] [--members 1] [--backup 0] [--faults 0]
 KIND: put, get (linearizable), serializable, update (a transaction), list, pages, stream (of all keys), grant (a lease), kubernetes
 (a mix). With --rate so many a second are asked, and timed from when due.
 WORK: put, put-4k, latency, steady, get, serializable, update, list, kubernetes, watch-100, leases,
@@ -117,9 +118,12 @@ fn main() -> Result<()> {
         ["soak", server, rest @ ..] => {
             let mut plan = soak::Plan::default();
             options(rest, |name, value| {
-                ensure!(value > 0, "{name} must be above 0");
                 match name {
-                    "--gb" => plan.bytes = value * 1_000_000_000,
+                    "--nodes" => plan.nodes = value,
+                    "--stored-percent" => plan.stored_percent = value,
+                    "--members" => plan.members = value as usize,
+                    "--backup" => plan.has_backup = value != 0,
+                    "--faults" => plan.has_faults = value != 0,
                     "--minutes" => plan.minutes = value,
                     "--compaction-secs" => plan.compaction_secs = value,
                     _ => bail!("unknown option {name}\n{USAGE}"),

@@ -111,6 +111,23 @@ impl Cluster {
         self.wait_healthy(begun)
     }
 
+    /// Kills one member, and waits until it has exited.
+    pub(crate) fn kill_member(&mut self, number: usize) {
+        self.members[number].process.kill();
+    }
+
+    /// Starts a killed member with more flags, and waits until it is healthy.
+    pub(crate) fn start_member(&mut self, number: usize, flags: &[&str]) -> Result<()> {
+        let member = &mut self.members[number];
+        member.words.extend(flags.iter().map(|flag| (*flag).to_owned()));
+        member.process = spawn(&member.words)?;
+        member.wait_healthy()
+    }
+
+    pub(crate) fn data_dir(&self, number: usize) -> PathBuf {
+        self.dir.join(format!("m{number}"))
+    }
+
     fn wait_healthy(&mut self, begun: Instant) -> Result<()> {
         self.members.iter_mut().try_for_each(Member::wait_healthy)?;
         self.start_secs = begun.elapsed().as_secs_f64();

@@ -1,242 +1,198 @@
-//! The load of a cluster with 100,000 nodes on one member, for long enough to reveal growing memory use.
+//! The load of a Kubernetes cluster of any size, first without faults, then through a restart, a replacement and a full list.
+//!
+//! One thread plays the API servers (`api_server`), which write `objects`. Another measures the disk. This one injects the
+//! `faults`, and names each minute after what happened in it.
 
+mod api_server;
+mod faults;
+mod objects;
 mod verdict;
 
 use std::{
-    cell::{Cell, RefCell},
-    fs::{self, File},
-    io::Write,
-    path::Path,
-    rc::Rc,
-    sync::mpsc::{Receiver, channel},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    },
     thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
-use bytes::Bytes;
-use prost::Message;
-use proto::etcdserverpb::{CompactionRequest, TxnResponse};
-use tokio::{
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
 
-use self::verdict::{Minute, PROBE_PAUSE};
+use self::{
+    faults::FAULTS,
+    verdict::{CALM, Minute, PROBE_PAUSE},
+};
 use crate::{
-    alarm::Alarm,
-    client::{Client, Target},
-    disk,
-    fanout::{Crowd, Watched},
-    load, maintenance,
-    process::{Cluster, Setup},
-    requests::{TXN, message, update},
+    authority::Authority,
+    disk, load,
+    process::{self, Cluster, Setup},
     scale,
 };
 
 /// The options.
 pub(crate) struct Plan {
-    /// Size of the database before the load begins, in bytes. History is added to it.
-    pub(crate) bytes: u64,
+    pub(crate) nodes: u64,
+    /// The share of a real cluster's pods and events that is stored. The rates stay, unless it is 0: then only nodes write.
+    pub(crate) stored_percent: u64,
+    /// The minutes without faults.
     pub(crate) minutes: u64,
     pub(crate) compaction_secs: u64,
+    /// Three have mutual TLS, and share all CPUs with the load. One has neither TLS nor faults, and a CPU of its own.
+    pub(crate) members: usize,
+    /// Whether the members write a continuous backup, which etcd cannot.
+    pub(crate) has_backup: bool,
+    pub(crate) has_faults: bool,
 }
 
 impl Default for Plan {
     fn default() -> Plan {
-        Plan { bytes: 20_000_000_000, minutes: 30, compaction_secs: 300 }
-    }
-}
-
-const NODES: u64 = 100_000;
-const LEASE_BYTES: usize = 400;
-const POD_BYTES: usize = 8 << 10;
-/// With its key, a pod takes three pages of the database.
-const STORED_POD_BYTES: u64 = 12 << 10;
-/// Lease updates per pod update. One pod is updated every millisecond.
-const LEASE_UPDATES: u64 = 10;
-/// Pods are updated in steps of this prime, which scatters them over the file.
-const POD_STEP: u64 = 1_000_003;
-const WATCHERS: usize = 3;
-const FILLING: u64 = 256;
-/// The backup is synced after this many bytes. Otherwise the kernel would flush gigabytes at once, and block
-/// the disk for seconds.
-const UNSYNCED_MAX: usize = 2 << 20;
-/// Pause before a refused update is sent again. The pause counts towards the update's latency.
-const RETRY: Duration = Duration::from_millis(20);
-/// Time for the watchers to receive the last events.
-const TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The objects of one resource.
-struct Objects {
-    resource: &'static str,
-    value: Bytes,
-    revisions: Vec<Cell<i64>>,
-}
-
-impl Objects {
-    fn new(resource: &'static str, count: u64, bytes: usize) -> Rc<Objects> {
-        Rc::new(Objects {
-            resource,
-            value: vec![b'v'; bytes].into(),
-            revisions: vec![Cell::new(0); count as usize],
-        })
-    }
-
-    /// Creates or updates an object, and returns the revision; `None` if its last update is not answered yet.
-    async fn write(&self, client: &Client, number: u64) -> Result<Option<i64>> {
-        let number = number as usize % self.revisions.len();
-        let key = format!("/registry/{}/namespace/object-{number:010}", self.resource);
-        let txn = update(key.into(), self.revisions[number].get(), self.value.clone());
-        let reply = TxnResponse::decode(message(client.call(TXN, &txn.encode_to_vec()).await?)?)?;
-        if !reply.succeeded {
-            return Ok(None);
+        Plan {
+            nodes: 100_000,
+            stored_percent: 100,
+            minutes: 10,
+            compaction_secs: 300,
+            members: 3,
+            has_backup: true,
+            has_faults: true,
         }
-        self.revisions[number].set(reply.header.context("a reply without a header")?.revision);
-        Ok(Some(self.revisions[number].get()))
-    }
-
-    async fn fill(self: &Rc<Self>, client: &Client) -> Result<()> {
-        let mut writers = JoinSet::new();
-        for first in 0..FILLING {
-            let objects = Rc::clone(self);
-            let client = client.clone();
-            writers.spawn_local(async move {
-                for number in (first..objects.revisions.len() as u64).step_by(FILLING as usize) {
-                    objects.write(&client, number).await?.context("an object exists already")?;
-                }
-                anyhow::Ok(())
-            });
-        }
-        writers.join_all().await.into_iter().collect()
     }
 }
 
-/// Runs the load, and prints the figures of each minute and of the whole time as JSON.
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// What the threads of a run share.
+#[derive(Default)]
+struct Run {
+    /// When the measured load began.
+    begun: OnceLock<Instant>,
+    minutes: Mutex<Vec<Minute>>,
+    /// A bit for each member that was stopped on purpose, and does not serve yet.
+    stopped: AtomicUsize,
+    is_over: AtomicBool,
+}
+
+impl Run {
+    fn elapsed(&self) -> Duration {
+        self.begun.get().map_or(Duration::ZERO, Instant::elapsed)
+    }
+
+    /// Records something in the minute that contains the time `at`.
+    fn record<T>(&self, at: Duration, change: impl FnOnce(&mut Minute) -> T) -> T {
+        let number = (at.as_secs() / MINUTE.as_secs()) as usize;
+        let mut minutes = self.minutes.lock().unwrap_or_else(PoisonError::into_inner);
+        if minutes.len() <= number {
+            minutes.resize_with(number + 1, Minute::default);
+        }
+        change(&mut minutes[number])
+    }
+
+    fn is_stopped(&self, member: usize) -> bool {
+        self.stopped.load(Relaxed) >> member & 1 == 1
+    }
+
+    /// Returns false if the load has ended before that.
+    fn wait_until(&self, is_done: impl Fn() -> bool) -> bool {
+        while !is_done() && !self.is_over.load(Relaxed) {
+            thread::sleep(Duration::from_millis(50));
+        }
+        !self.is_over.load(Relaxed)
+    }
+}
+
+/// Runs the load, and prints the figures of each minute as JSON.
 ///
 /// # Errors
-/// Fails if there is too little disk space, if a request or the backup fails, or if a target is missed.
+/// Fails if there is too little disk space, if the members fall behind the load or lose an event, or if a target is missed.
 pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
+    ensure!(plan.nodes > 0 && plan.compaction_secs > 0, "--nodes and --compaction-secs must be above 0");
     let scratch = tempfile::tempdir()?;
-    // The database with ten minutes of history, and its copy.
-    let changes = 60_000 * (STORED_POD_BYTES + LEASE_UPDATES * (LEASE_BYTES as u64 + 100));
-    scale::check_room(scratch.path(), plan.bytes / 4 * 9 + changes * plan.minutes.min(10))?;
-    let setup = Setup { flags: &["--quota-backend-bytes=-1"], ..Setup::new(server, scratch.path(), 1) };
-    let cluster = Cluster::set_up(&setup)?;
-    let leases = Objects::new("leases", NODES, LEASE_BYTES);
-    let pods = Objects::new("pods", plan.bytes / STORED_POD_BYTES, POD_BYTES);
-    load::blocking(async {
-        let client = cluster.targets[0].connect().await?;
-        pods.fill(&client).await.and(leases.fill(&client).await)
+    let dir = scratch.path();
+    let is_lone = plan.members == 1;
+    let has_faults = plan.has_faults && !is_lone;
+    let copies = plan.members as u64 + u64::from(has_faults) + 2 * u64::from(plan.has_backup);
+    scale::check_room(dir, copies * objects::database_bytes(plan))?;
+    let authority = Authority::create(dir)?;
+    let backup = format!("--backup-to={}", dir.join("backup").display());
+    let mut flags = vec!["--quota-backend-bytes=-1"];
+    flags.extend([&backup, "--backup-keep=last=1"].into_iter().filter(|_| plan.has_backup));
+    let mut cluster = Cluster::set_up(&Setup {
+        authority: (!is_lone).then_some((&authority, dir)),
+        core: is_lone.then_some(0),
+        flags: &flags,
+        ..Setup::new(server, dir, plan.members)
     })?;
-    scale::settle(&cluster)?;
-    let (measured, syncs) = channel();
-    let (minutes, probed, backup) = thread::scope(|scope| {
-        let target = &cluster.targets[0];
-        let backup = scope.spawn(|| load::blocking(back_up(target, &scratch.path().join("backup"))));
-        // The probe stops when the load has finished and dropped the receiver.
-        let probe =
-            scope.spawn(|| disk::probe(scratch.path(), PROBE_PAUSE, |_, took| measured.send(took).is_ok()));
-        let minutes = load::blocking(drive(&cluster, plan, (&leases, &pods), syncs));
-        (minutes, probe.join().expect("it does not panic"), backup.join().expect("it does not panic"))
+    if is_lone {
+        process::pin(1)?;
+    }
+    let (run, targets) = (Arc::new(Run::default()), cluster.targets.clone());
+    let (loaded, faults) = thread::scope(|scope| {
+        let load = scope.spawn(|| {
+            let loaded = load::blocking(api_server::drive(plan, targets, run.clone()));
+            run.is_over.store(true, Relaxed);
+            loaded
+        });
+        let probe = scope.spawn(|| {
+            run.wait_until(|| run.begun.get().is_some());
+            disk::probe(dir, PROBE_PAUSE, |_, took| {
+                run.record(run.elapsed(), |minute| minute.add_sync(took));
+                !run.is_over.load(Relaxed)
+            })
+        });
+        let faults = conduct(&mut cluster, &run, plan.minutes, has_faults);
+        run.is_over.store(true, Relaxed);
+        let [loaded, probed] = [load, probe].map(|thread| thread.join().expect("it does not panic"));
+        (loaded.and(probed), faults)
     });
-    let minutes = minutes?;
-    probed?;
-    let database = cluster.metric(0, "etcd_mvcc_db_total_size_in_bytes")?;
-    cluster.stop()?;
-    verdict::print(minutes, database, backup?)
+    let mut minutes = std::mem::take(&mut *run.minutes.lock().unwrap_or_else(PoisonError::into_inner));
+    if let Err(error) = loaded {
+        minutes.iter().for_each(|minute| eprintln!("{}", minute.json()));
+        return Err(error);
+    }
+    // The last has only begun.
+    minutes.retain(|minute| !minute.label.is_empty());
+    let figures = json!({
+        "nodes": plan.nodes,
+        "writes_per_second": objects::rate(plan).round(),
+        "database_gb": (cluster.metric(0, "etcd_mvcc_db_total_size_in_bytes")? / 1e8).round() / 10.0,
+        "faults": faults?,
+        "copy_seconds": has_faults.then(|| faults::copy_seconds(&cluster)).transpose()?,
+    });
+    verdict::print(figures, &minutes)
 }
 
-/// Saves a snapshot on the member's disk, a moment after the load has begun. Returns how long that took.
-async fn back_up(target: &Target, path: &Path) -> Result<Duration> {
-    sleep(TIMEOUT).await;
-    let begun = Instant::now();
-    let mut file = File::create(path)?;
-    let mut unsynced = 0;
-    let save = |bytes: &[u8]| {
-        unsynced += bytes.len();
-        if unsynced > UNSYNCED_MAX {
-            unsynced = 0;
-            file.sync_data()?;
+/// Lets the calm minutes pass, and then begins each fault with a new minute. Returns what the faults have measured.
+fn conduct(cluster: &mut Cluster, run: &Run, calm_minutes: u64, has_faults: bool) -> Result<Value> {
+    let mut figures = json!({});
+    let mut closed = 0;
+    run.wait_until(|| run.begun.get().is_some());
+    cluster.reset_peak()?;
+    let mut close_minutes = |cluster: &Cluster, label: &'static str| {
+        let end = closed.max((run.elapsed().as_secs() / MINUTE.as_secs()) as u32) + 1;
+        if !run.wait_until(|| run.elapsed() >= MINUTE * end) {
+            return anyhow::Ok(false);
         }
-        file.write_all(bytes)
+        let resident_mib = cluster.resident_peak()? >> 20;
+        cluster.reset_peak()?;
+        for number in std::mem::replace(&mut closed, end)..end {
+            run.record(MINUTE * number, |minute| {
+                (minute.label, minute.resident_mib) = (label, resident_mib);
+                eprintln!("minute {}: {}", number + 1, minute.json());
+            });
+        }
+        Ok(true)
     };
-    maintenance::snapshot(target, save).await?;
-    file.sync_all()?;
-    let took = begun.elapsed();
-    fs::remove_file(path)?;
-    Ok(took)
-}
-
-async fn drive(
-    cluster: &Cluster,
-    plan: &Plan,
-    (leases, pods): (&Rc<Objects>, &Rc<Objects>),
-    syncs: Receiver<Duration>,
-) -> Result<Vec<Minute>> {
-    let all = || Watched { key: "/registry/".into(), range_end: "/registry0".into(), prev_kv: true };
-    let crowd = Crowd::open(&cluster.targets, WATCHERS, &[(); WATCHERS].map(|()| all())).await?;
-    let mut clients = Vec::new();
-    for _ in 0..WATCHERS {
-        clients.push(cluster.targets[0].connect().await?);
-    }
-    let minutes = Rc::new(RefCell::new(vec![Minute::default(); plan.minutes as usize]));
-    let newest = Rc::new(Cell::new(0));
-    let mut compactable = 1;
-    let mut alarm = Alarm::new()?;
-    let mut calls = JoinSet::<Result<()>>::new();
-    let begun = Instant::now();
-    let ticks = plan.minutes * 60_000;
-    for tick in 0..ticks {
-        let due = begun + Duration::from_millis(tick);
-        let minute = (tick / 60_000) as usize;
-        alarm.wait_until(due).await?;
-        while let Some(ended) = calls.try_join_next() {
-            ended??;
-        }
-        let client = &clients[tick as usize % WATCHERS];
-        let of_leases = (0..LEASE_UPDATES).map(|number| (leases, tick * LEASE_UPDATES + number));
-        for (objects, number) in of_leases.chain([(pods, tick * POD_STEP)]) {
-            let objects = Rc::clone(objects);
-            let client = client.clone();
-            let minutes = Rc::clone(&minutes);
-            let newest = Rc::clone(&newest);
-            calls.spawn_local(async move {
-                let revision = loop {
-                    match objects.write(&client, number).await {
-                        Ok(Some(revision)) => break revision,
-                        Err(error) if !error.to_string().ends_with("too many requests") => return Err(error),
-                        Ok(None) | Err(_) => minutes.borrow_mut()[minute].refusals += 1,
-                    }
-                    sleep(RETRY).await;
-                };
-                newest.set(revision);
-                minutes.borrow_mut()[minute].add_update(due.elapsed());
-                Ok(())
-            });
-        }
-        syncs.try_iter().for_each(|took| minutes.borrow_mut()[minute].add_sync(took));
-        if tick % 60_000 == 0 && minute > 0 {
-            eprintln!("minute {minute}: {}", minutes.borrow_mut()[minute - 1].json());
-        }
-        if tick % 1000 == 0 {
-            minutes.borrow_mut()[minute].add_resident(cluster.resident_peak()?);
-            cluster.reset_peak()?;
-        }
-        // Like kube-apiserver, which compacts up to the revision that was current at its last compaction.
-        if tick % (plan.compaction_secs * 1000) == 1000 {
-            let client = client.clone();
-            let revision = std::mem::replace(&mut compactable, newest.get());
-            let compact = CompactionRequest { revision, physical: false }.encode_to_vec();
-            calls.spawn_local(async move {
-                Ok(client.call("/etcdserverpb.KV/Compact", &compact).await.map(drop)?)
-            });
+    for _ in 0..calm_minutes {
+        if !close_minutes(cluster, CALM)? {
+            return Ok(figures);
         }
     }
-    calls.join_all().await.into_iter().collect::<Result<()>>()?;
-    let events = ticks * (LEASE_UPDATES + 1) * WATCHERS as u64;
-    timeout(TIMEOUT, crowd.arrived.wait_for(events))
-        .await
-        .context("the watchers have not received all events")?;
-    Ok(minutes.take())
+    for (label, inject) in FAULTS.into_iter().filter(|_| has_faults) {
+        figures[label] = inject(cluster, run)?;
+        if !close_minutes(cluster, label)? {
+            break;
+        }
+    }
+    Ok(figures)
 }

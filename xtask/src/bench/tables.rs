@@ -134,18 +134,24 @@ fn threads(requests: &Value) -> String {
 }
 
 fn soak(figures: &Value) -> String {
-    let columns = ["p50_ms", "p99_ms", "worst_ms", "disk_p99_ms", "resident_mib"];
-    let range = |name| {
-        let values = || items(&figures["minutes"]).iter().map(|minute| number(&minute[name]));
-        [f64::min, f64::max].map(|pick| short(values().reduce(pick).unwrap_or(f64::NAN))).join("–")
-    };
-    let whole = columns.map(|name| short(number(&figures["all"][name])));
-    format!(
-        "| | p50, ms | p99, ms | worst, ms | p99 of the disk's syncs, ms | peak resident memory, MiB |\n|---|---|---|---|---|---|\n| all {} minutes | {} |\n| single minutes | {} |",
-        items(&figures["minutes"]).len(),
-        whole.join(" | "),
-        columns.map(range).join(" | ")
-    )
+    let columns = ["p50_ms", "p99_ms", "worst_ms", "watch_p99_ms", "disk_p99_ms", "resident_mib"];
+    let [nodes, rate] = ["nodes", "writes_per_second"].map(|name| short(number(&figures[name])));
+    let mut lines = vec![
+        format!(
+            "| {nodes} nodes, {rate} writes a second | write: p50, ms | p99 | worst | p99 of watch delay | p99 of the disk's syncs | peak memory of all members, MiB |"
+        ),
+        "|---|---|---|---|---|---|---|".to_owned(),
+    ];
+    for minutes in items(&figures["minutes"]).chunk_by(|one, next| one["label"] == next["label"]) {
+        let label = minutes[0]["label"].as_str().unwrap_or_default();
+        let worst = |name| short(minutes.iter().map(|minute| number(&minute[name])).fold(0.0, f64::max));
+        let what = match figures["faults"][label]["seconds"].as_f64() {
+            Some(seconds) => format!("{label}, which took {} s", short(seconds)),
+            None => format!("the worst of {} minutes without faults", minutes.len()),
+        };
+        lines.push(format!("| {what} | {} |", columns.map(worst).join(" | ")));
+    }
+    lines.join("\n")
 }
 
 #[cfg(test)]
