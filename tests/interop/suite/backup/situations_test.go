@@ -209,6 +209,30 @@ func TestMountsDiffer(t *testing.T) {
 	}
 }
 
+// TestMountMissingAtOneMember lets the writer lose its mount. The member that still has it must continue the backup.
+func TestMountMissingAtOneMember(t *testing.T) {
+	t.Parallel()
+	disk, roots := t.TempDir(), []string{t.TempDir(), t.TempDir()}
+	var placements []harness.Placement
+	for _, root := range roots {
+		mount(t, filepath.Join(root, "mnt"), disk)
+		placements = append(placements, harness.Placement{Command: []string{"env", "-C", root}})
+	}
+	ours := harness.MustTarget(t)
+	cluster := harness.StartPlacedCluster(t, []string{"--backup-to", "/proc/self/cwd/mnt"}, placements, ours, ours)
+	becomes(t, cluster.Members[0], "current")
+	remembered(t, cluster.Members[0], "000001-")
+	writes := func(m *harness.Server) bool { return strings.Contains(page(t, m, "/mainstay/backup"), `"writes":true`) }
+	writer, empty := slices.IndexFunc(cluster.Members, writes), t.TempDir()
+	mount(t, filepath.Join(roots[writer], "mnt"), empty)
+	eventually(t, "the other member writes", func() bool { return writes(cluster.Members[1-writer]) })
+	putAndWait(t, cluster.Members[0].Client(t), disk, "later")
+	equal(t, len(spans(t, disk)), 1)
+	if begun, _ := filepath.Glob(empty + "/000002-*"); len(begun) > 0 {
+		t.Errorf("a second backup has begun: %v", begun)
+	}
+}
+
 // TestCalm has elections, restarts and an upgrade, beside a member of etcd. There must be no finding.
 // BACKUP_RELEASE is the binary of a release, with which the members begin.
 func TestCalm(t *testing.T) {

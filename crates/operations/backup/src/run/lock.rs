@@ -46,6 +46,11 @@ pub(super) async fn is_held(client: &Client, target: &Target) -> Result<bool> {
     Ok(!queue(client, target, false).await?.0.is_empty())
 }
 
+/// Whether other processes wait behind the holder.
+pub(super) async fn is_awaited(client: &Client, target: &Target) -> Result<bool> {
+    Ok(queue(client, target, false).await?.0.len() > 1)
+}
+
 /// Waits for the lock. A member that finds itself as the holder has restarted, and takes the lock back at once.
 pub(super) async fn acquire(settings: &Settings, session: &Session, report: &Report) -> Result<Mutex> {
     let (client, target) = (session.client(), &settings.target);

@@ -27,7 +27,7 @@ use crate::{
 use super::{
     blocking,
     feed::{Ended, Watched},
-    memory,
+    lock, memory,
 };
 
 /// Timeout for a member to resend the backup's newest revisions, so that they can be compared.
@@ -95,6 +95,14 @@ pub(crate) async fn start(
     check_form(if own.catalogue.restorable().is_some() { &own } else { &archive })?;
     crate::plaintext::check_backup(source.client.settings(), &archive).await?;
     let memory = memory::recall(source, at.cluster, target).await?.memory;
+    // Each process that gives up stays out of the queue for a while, so the last one begins anew.
+    let has_vanished = !memory.fulls.is_empty() && archive.catalogue.fulls().next().is_none();
+    if has_vanished && role != Role::Guest && lock::is_awaited(&source.client, target).await? {
+        return Err(Error::Missing(format!(
+            "{} is empty here, but the cluster has had a backup there: a mount may be missing, so another writer tries first",
+            target.url()
+        )));
+    }
     let claim = Claim::new(source, &archive, &at, memory.owner).await?;
     archive.target = claim.mask(archive.target);
     let all = archive;
