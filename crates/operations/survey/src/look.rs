@@ -111,7 +111,7 @@ impl Survey {
     fn without_members(seen: Vec<Seen>, mut found: Vec<Finding>) -> Survey {
         let reasons: Vec<String> =
             seen.iter().filter_map(|one| Some(one.status.as_ref().err()?.to_string())).collect();
-        let next = "check that these are the cluster's endpoints, and start the members that are down, each with its own data directory";
+        let next = "check that these are the cluster's endpoints; if it has other members, ask those, which may still serve. Start the members that are down, each with its own data directory";
         if found.is_empty() {
             let down = seen.iter().filter(|one| matches!(one.cause(), Some(Cause::Stopped | Cause::Silent)));
             let cure = down.map(|one| Step::at(Action::Restart, one.label())).collect();

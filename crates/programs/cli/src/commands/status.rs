@@ -79,7 +79,11 @@ fn state_of(survey: &Survey) -> State {
 /// The state in one word, followed by details.
 pub(super) fn line_of(survey: &Survey, screen: Screen) -> String {
     let state = state_of(survey);
-    let details = if survey.is_blind() { vec!["no member serves".to_owned()] } else { details(survey) };
+    let details = if survey.is_blind() {
+        vec!["no member serves at these endpoints".to_owned()]
+    } else {
+        details(survey)
+    };
     [vec![screen.paint(state.name(), tone(Health::of(&survey.found)))], details].concat().join(" \u{b7} ")
 }
 
