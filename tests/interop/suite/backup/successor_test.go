@@ -78,6 +78,12 @@ func TestTakeOver(t *testing.T) {
 	target := t.TempDir()
 	member := backedUp(t, target, harness.Options{})
 	putAndWait(t, member.Client(t), target, "first")
+	mainstay(t, "backup", "now", "--endpoints", member.Addr)
+	early := filepath.Join(t.TempDir(), "data")
+	denied(t, []string{"restore", "--from", target, "--data-dir", early, "--take-over"}, "still runs", "--replace-lost-member", "--take-over=false")
+	if _, err := os.Stat(early); err == nil {
+		t.Fatal("the refused restore has made a directory")
+	}
 	must(t, member.Stop())
 
 	restored := func(flags ...string) string {

@@ -149,7 +149,7 @@ impl Catalogue {
     ///
     /// # Errors
     /// A message with the names of all lineages.
-    pub(crate) fn lineage(&self, text: &str) -> Result<&History, String> {
+    pub fn lineage(&self, text: &str) -> Result<&History, String> {
         let found = self.all().find(|history| {
             history.lineage.to_string() == text
                 || text.parse().is_ok_and(|number: u32| number == history.lineage.number)

@@ -65,7 +65,9 @@ static NOW: Command<Run> = Command {
     name: "now",
     short: "Take a full backup now",
     flags: &[
-        TO,
+        flag::TO.help(
+            "where the backup goes: a directory, or the URL of a bucket; the cluster's own backup by default",
+        ),
         INSTANCE_CREDENTIALS,
         COMPRESS,
         ENCRYPT_TO,

@@ -50,6 +50,20 @@ pub(crate) async fn required(context: Context) -> Done<Context> {
     })
 }
 
+/// Like [`required`], for a command that has only `--to`.
+pub(super) async fn for_writing(context: Context) -> Done<Context> {
+    if is_given(&context) {
+        return Ok(context);
+    }
+    find(&context).await.map_err(|missing| {
+        let why = match missing {
+            Missing::Unknown(why) => why,
+            Missing::Unusable(failed) => failed.what,
+        };
+        Failed::misused(format!("--to must say where the backup goes: {why}"))
+    })
+}
+
 /// Like [`required`], if a flag is given that only a backup can serve.
 pub(crate) async fn if_implied(context: Context) -> Done<Context> {
     let is_implied =
@@ -98,7 +112,7 @@ fn is_given(context: &Context) -> bool {
 
 /// Adds the key of the context, unless the command has one, or reads a snapshot file.
 fn with_key(mut context: Context) -> Done<Context> {
-    let is_file = std::path::Path::new(context.flags.get(flag::FROM)).is_file();
+    let is_file = std::path::Path::new(context.flags.optional(flag::FROM).unwrap_or_default()).is_file();
     let lacks_key = context.flags.optional(flag::KEY_FILE) == Some("") && !is_file;
     if let Some(file) = context.named().and_then(|entry| entry.key_file.clone()).filter(|_| lacks_key) {
         context.set(flag::KEY_FILE, &words::from_os(file.as_os_str()))?;
@@ -108,7 +122,8 @@ fn with_key(mut context: Context) -> Done<Context> {
 
 fn reading(context: &Context, location: &str) -> Done<Context> {
     let mut context = context.clone();
-    context.set(flag::FROM, location)?;
+    let name = if context.flags.optional(flag::FROM).is_some() { flag::FROM } else { flag::TO };
+    context.set(name, location)?;
     if context.named().is_some_and(|entry| entry.instance_credentials) {
         context.set(flag::INSTANCE_CREDENTIALS, "true")?;
     }
@@ -150,7 +165,7 @@ async fn ask(client: &Client) -> Result<Kept, String> {
             Err(Some(400 | 401 | 403)) => {
                 return Err("the members name their backup only to users who may read every key".into());
             }
-            Err(Some(404)) => why = "the members name no backup",
+            Err(Some(404)) => why = "the members at these endpoints name no backup",
             _ => {}
         }
     }

@@ -168,6 +168,9 @@ fn from_backup(
         member: member.clone(),
     };
     let restore = successor::choose(context, restore)?;
+    if restore.plan.as_deref().is_none_or(|plan| plan == "new") {
+        successor::check_replaced(context, &restore)?;
+    }
     let restored = past::with_progress("restoring", |print| backup::restore(&restore, print));
     let restored = restored.map_err(|error| with_choices(context, restore.until, error))?;
     Ok((restored, Some(restore)))

@@ -7,7 +7,7 @@ use backup::{Access, Archive, History, Restore, Restored, Target, Until};
 use etcdutl::Survivor;
 use types::ClusterId;
 
-use super::own;
+use super::{own, past};
 use crate::{
     change::Goal,
     commands::encryption,
@@ -59,6 +59,28 @@ pub(super) fn choose(context: &Context, restore: Restore) -> Done<Restore> {
     Err(Failed::in_doubt(&what, choices.iter().map(|(purpose, command)| (purpose.as_str(), command.clone()))))
 }
 
+/// Refuses to name a successor for a cluster that still runs. Its clients would be split between the two.
+pub(super) fn check_replaced(context: &Context, restore: &Restore) -> Done {
+    if !context.flags.get(flag::TAKE_OVER) {
+        return Ok(());
+    }
+    let archive = Archive::read(&restore.target)?;
+    let named = restore.lineage.as_ref().and_then(|text| archive.catalogue.lineage(text).ok());
+    for history in archive.catalogue.confirmed().into_iter().chain(named) {
+        if past::with_progress("checking that the old cluster has stopped", |_| archive.is_written(history))?
+        {
+            let what = format!(
+                "the cluster {:x} still runs, and writes this backup. If only one of its members has lost its data, start \
+                 that one with --replace-lost-member and --join. Otherwise stop all members, and run this command again",
+                history.lineage.cluster.0
+            );
+            let beside = super::restore::retyped(context, restore.until, flag::TAKE_OVER.0, "false");
+            return Err(Failed::in_doubt(&what, [("to restore a copy beside it", beside)]));
+        }
+    }
+    Ok(())
+}
+
 /// Confirms the new cluster, or says how to do that later.
 pub(super) fn after_restore(context: &Context, restore: &Restore, restored: &Restored) -> Done {
     let location = context.flags.get(flag::FROM);
@@ -72,7 +94,7 @@ pub(super) fn after_restore(context: &Context, restore: &Restore, restored: &Res
     let wal_dir = Some(Path::new(&restore.member.wal_dir)).filter(|dir| !dir.as_os_str().is_empty());
     let cluster = cluster_in(context, Path::new(&restore.member.data_dir), wal_dir)?;
     let made_from = backup::Lineage::try_from(restored.plan.lineage.clone()).map_err(Failed::new)?.cluster;
-    or_later(location, confirm(&restore.target, cluster, Some(made_from)))
+    or_later(context, location, confirm(&restore.target, cluster, Some(made_from)))
 }
 
 /// Like [`after_restore`], for each location of the survivor's cluster.
@@ -94,7 +116,7 @@ pub(in crate::commands) fn after_recovery(
         return Ok(());
     }
     if urls.is_empty() {
-        return or_later("BACKUP", Err(Failed::new("the survivor's data names no backup")));
+        return or_later(context, "BACKUP", Err(Failed::new("the survivor's data names no backup")));
     }
     let access = Access { instance_credentials: named.is_some_and(|entry| entry.instance_credentials) };
     let (made_from, cluster) = (id(&survivor.cluster)?, cluster_in(context, data_dir, wal_dir)?);
@@ -105,7 +127,7 @@ pub(in crate::commands) fn after_recovery(
         }
         confirm(&target, cluster, Some(made_from))
     });
-    or_later("BACKUP", confirmed)
+    or_later(context, "BACKUP", confirmed)
 }
 
 pub(super) fn confirm(target: &Target, cluster: ClusterId, made_from: Option<ClusterId>) -> Done {
@@ -128,18 +150,21 @@ fn id(text: &str) -> Done<ClusterId> {
         .map_err(|_| Failed::new(format!("{text:?} is not a cluster id")))
 }
 
-fn later(location: &str) -> Advice {
-    advice!("once it runs, `{}`", mainstay!("backup now --to {} --take-over", quoted(location)))
+fn later(context: &Context, location: &str) -> Advice {
+    // A backup that was read with a key is encrypted, and stays so.
+    let key = context.flags.optional(flag::KEY_FILE).filter(|file| !file.is_empty());
+    let key = key.map(|file| format!(" --encrypt-to {}", quoted(file))).unwrap_or_default();
+    advice!("once it runs, `{}`", mainstay!("backup now --to {} --take-over{key}", quoted(location)))
 }
 
 fn remind(context: &Context, location: &str) {
     context.tell(advice!(
         "Unless the new cluster is a practice copy, confirm it as the successor: {}\n",
-        later(location)
+        later(context, location)
     ));
 }
 
-fn or_later(location: &str, confirmed: Done) -> Done {
+fn or_later(context: &Context, location: &str, confirmed: Done) -> Done {
     let mut goal = Goal::new();
     if let Err(failed) = confirmed {
         goal.left(
@@ -147,7 +172,7 @@ fn or_later(location: &str, confirmed: Done) -> Done {
                 "the data directory is ready, but the new cluster is not confirmed as the successor: {}",
                 failed.what
             ),
-            advice!("start the member; {}", later(location)),
+            advice!("start the member; {}", later(context, location)),
         );
     }
     goal.reached()

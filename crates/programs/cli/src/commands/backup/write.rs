@@ -94,6 +94,7 @@ async fn look(target: Target) -> Coverage {
 }
 
 pub(crate) async fn now(context: Context) -> Done {
+    let context = super::own::for_writing(context).await?;
     let settings = settings(&context)?;
     let target = settings.target.clone();
     let printer = Arc::new(ProgressPrinter::new());
