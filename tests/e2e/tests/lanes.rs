@@ -133,7 +133,7 @@ fn each_run_runs_every_lane() {
         run.ran.sort();
         assert!(run.passed && run.ran == lanes(), "{run:?}");
     }
-    assert_eq!(repository.run(".ci/run page").ran, ["page"]);
+    assert_eq!(repository.run(".ci/run web-page").ran, ["web-page"]);
     assert_eq!(repository.run(".ci/run lint").ran, ["lint"]);
     assert!(!repository.run(".ci/run no-such-lane").passed);
 }

@@ -25,7 +25,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-#[ignore = "needs directories that etcd has written: .ci/long fixtures"]
+#[ignore = "needs directories that etcd has written: .ci/long etcd-files"]
 fn directories_of_etcd_give_equal_hashes() {
     let folder = env::var_os("MAINSTAY_FIXTURES").expect("MAINSTAY_FIXTURES is set");
     let mut seen = 0;

@@ -182,7 +182,7 @@ func TestDemo(t *testing.T) {
 func TestCost(t *testing.T) {
 	size := number("PAST_MIB", 0)
 	if size == 0 {
-		t.Skip("PAST_MIB is not set; .ci/long past runs this")
+		t.Skip("PAST_MIB is not set; .ci/long kube-backup runs this")
 	}
 	c := startStore(t, "--quota-backend-bytes=8589934592")
 	for first := 0; first < size*100; first += 10_000 {

@@ -15,7 +15,7 @@ use super::harness::{Harness, open_db};
 use crate::{KeyValue, Keys};
 
 #[test]
-#[ignore = "needs directories that etcd has written: .ci/long fixtures"]
+#[ignore = "needs directories that etcd has written: .ci/long etcd-files"]
 fn databases_of_etcd_read_and_hash_the_same() {
     let folder = std::env::var("MAINSTAY_FIXTURES").expect("MAINSTAY_FIXTURES is set");
     let folder = Path::new(&folder);
