@@ -95,6 +95,9 @@ func ours(t *testing.T, dir string, port int, flags ...string) (*starter.Process
 	if _, err := os.Lstat(program); err != nil {
 		link(t, mainstay(t), dir, "kube-apiserver")
 	}
+	if port == 0 {
+		port = int(netip.MustParseAddrPort(starter.KeepAddress(t)).Port())
+	}
 	flags = append(flags, "--cert-dir=keys", "--write-kubeconfig=config", "--authorization-mode=RBAC",
 		"--bind-address=127.0.0.1", "--advertise-address="+advertised, fmt.Sprint("--secure-port=", port))
 	p := start(t, dir, program, flags...)
@@ -144,13 +147,8 @@ func writePublicKey(t *testing.T, key, public string) {
 // servers can reconnect.
 func store(t *testing.T, dir, program string) (*starter.Process, string) {
 	t.Helper()
-	ports, err := starter.FreePorts(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	url, peer := fmt.Sprint("http://127.0.0.1:", ports[0]), fmt.Sprint("http://127.0.0.1:", ports[1])
-	p := start(t, dir, program, "--data-dir=store", "--listen-client-urls="+url, "--advertise-client-urls="+url,
-		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
-	awaitPage(t, p, url+"/health")
-	return p, url
+	member := starter.NewMember(t, "default", "store")
+	p := start(t, dir, program, member.FlagsAlone()...)
+	awaitPage(t, p, member.URL()+"/health")
+	return p, member.URL()
 }

@@ -1,56 +1,54 @@
 package starter
 
 import (
+	"fmt"
 	"os"
+	"slices"
 	"syscall"
 )
 
-// soReusePort is SO_REUSEPORT, which package syscall does not define.
-const soReusePort = 15
+// Owner releases what it holds when it ends, as a test does.
+type Owner interface{ Cleanup(func()) }
 
-// ReservePort binds a port of 127.0.0.1 but does not listen on it, so that other tests and outgoing connections
-// cannot use it. Only servers with --socket-reuse-port can. The port is released when the file is closed or
-// garbage-collected.
-func ReservePort() (int, *os.File, error) {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return 0, nil, err
+// Cleanups is an [Owner] for code that has no test. Its ports are also released when it is garbage-collected.
+type Cleanups []func()
+
+// Cleanup adds a function for [Cleanups.Run].
+func (c *Cleanups) Cleanup(release func()) { *c = append(*c, release) }
+
+// Run calls the functions, the last one first.
+func (c *Cleanups) Run() {
+	for _, release := range slices.Backward(*c) {
+		release()
 	}
-	held := os.NewFile(uintptr(fd), "port")
-	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, soReusePort, 1); err != nil {
-		return 0, nil, err
-	}
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		return 0, nil, err
-	}
-	bound, err := syscall.Getsockname(fd)
-	if err != nil {
-		return 0, nil, err
-	}
-	return bound.(*syscall.SockaddrInet4).Port, held, nil
+	*c = nil
 }
 
-// KeepPort returns a port of 127.0.0.1 that the system gives to nobody else until the test ends. A server with
-// SO_REUSEADDR can listen on it, and do so again after a restart.
-func KeepPort(t interface{ Cleanup(func()) }) (int, error) {
-	port, held, err := ReservePort()
+// KeepPort returns a port of 127.0.0.1 that the system gives to no other listener and no outgoing connection until
+// the owner ends. The port is bound, but refuses connections. A server with SO_REUSEADDR, which nearly all set, can
+// listen on it, and do so again after a restart.
+func KeepPort(owner Owner) (int, error) {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
 	}
-	t.Cleanup(func() { held.Close() })
-	return port, syscall.SetsockoptInt(int(held.Fd()), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+	held := os.NewFile(uintptr(fd), "port")
+	owner.Cleanup(func() { held.Close() })
+	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		return 0, err
+	}
+	bound, err := syscall.Getsockname(fd)
+	if err != nil {
+		return 0, err
+	}
+	return bound.(*syscall.SockaddrInet4).Port, syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
 }
 
-// FreePorts returns distinct ports of 127.0.0.1 that are free now, for servers that can neither choose a port nor
-// share one. Another process may take a port before its server does.
-func FreePorts(count int) (ports []int, err error) {
-	for range count {
-		port, held, err := ReservePort()
-		if err != nil {
-			return nil, err
-		}
-		defer held.Close()
-		ports = append(ports, port)
+// KeepAddress is [KeepPort] with HOST:PORT as its result. It panics if the system has no port left.
+func KeepAddress(owner Owner) string {
+	port, err := KeepPort(owner)
+	if err != nil {
+		panic(fmt.Sprint("no port can be reserved: ", err))
 	}
-	return ports, nil
+	return fmt.Sprint("127.0.0.1:", port)
 }

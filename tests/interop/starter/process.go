@@ -1,7 +1,8 @@
 // Package starter starts, watches and stops the processes of tests and benchmarks.
 //
 // A [Process] has a log, is polled until it is ready, and ends when this program does. Tests use [Run].
-// The package knows no flags, and is a module without dependencies, so that all other modules can use it.
+// A [Member] has reserved ports, and the flags that every member needs.
+// The package is a module without dependencies, so that all other modules can use it.
 // tests/starter does the same in Rust.
 package starter
 

@@ -2,8 +2,10 @@ package starter
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -146,5 +148,51 @@ func TestTheEndOfAProcessKillsNoOther(t *testing.T) {
 		if err := other.Wait(); fmt.Sprint(err) != "signal: terminated" {
 			t.Fatalf("another process has ended early: %v", err)
 		}
+	}
+}
+
+func TestAKeptPortIsOnlyForItsServer(t *testing.T) {
+	kept := map[string]bool{}
+	for range 200 {
+		kept[KeepAddress(t)] = true
+	}
+	// Without the reservations, some of so many listeners would get one of the ports.
+	for range 2000 {
+		other, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if other.Close(); kept[other.Addr().String()] {
+			t.Fatalf("%s was given away", other.Addr())
+		}
+	}
+	address := KeepAddress(t)
+	for range 2 {
+		if Listens("tcp", address)(t.Context()) == nil {
+			t.Fatal("a connection is accepted without a server")
+		}
+		server, err := net.Listen("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(Listens("tcp", address)(t.Context()), server.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestWithinReturnsTheLastResult(t *testing.T) {
+	tries := 0
+	third := func() error {
+		if tries++; tries < 3 {
+			return io.EOF
+		}
+		return nil
+	}
+	if err := Within(0, third); err != io.EOF {
+		t.Errorf("after the timeout: %v", err)
+	}
+	if err := Within(timeout, third); err != nil || tries != 3 {
+		t.Errorf("after %d tries: %v", tries, err)
 	}
 }

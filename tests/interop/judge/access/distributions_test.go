@@ -1,7 +1,6 @@
 package access
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +13,7 @@ import (
 
 // startSecureStore returns the URL of a store that asks for client certificates.
 func startSecureStore(t *testing.T) string {
-	url := fmt.Sprint("https://127.0.0.1:", must(starter.FreePorts(1))[0])
+	url := "https://" + starter.KeepAddress(t)
 	command := exec.Command(os.Getenv("MAINSTAY_BIN"), "server", "--listen-client-urls="+url, "--advertise-client-urls="+url, "--listen-peer-urls=http://127.0.0.1:0",
 		"--cert-file=server.crt", "--key-file=server.key", "--trusted-ca-file=users.crt", "--client-cert-auth")
 	command.Dir = t.TempDir()

@@ -2,20 +2,17 @@ package servers
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
-
-	"mainstay.dev/tests/interop/starter"
 )
 
 // StartStore starts a member of Mainstay, on which several API servers can keep their objects.
 func StartStore(mainstay string) (*Server, error) {
-	return launch("http", nil, func(s *Server, port int) error {
+	return launch("http", nil, func(s *Server, port string) error {
 		return s.spawn(mainstay, "etcd", "--data-dir=store", "--listen-client-urls="+s.URL, "--advertise-client-urls="+s.URL, "--listen-peer-urls=http://127.0.0.1:0")
 	})
 }
@@ -23,7 +20,7 @@ func StartStore(mainstay string) (*Server, error) {
 // StartWith runs the command of an API server with the flags that Start gives. `files` are written into
 // its directory first. If the server exits before it is ready, the error contains its log.
 func StartWith(command []string, files map[string]string) (*Server, error) {
-	return launch("https", files, func(s *Server, port int) error {
+	return launch("https", files, func(s *Server, port string) error {
 		common := slices.DeleteFunc(slices.Clone(commonFlags), func(flag string) bool {
 			name, _, _ := strings.Cut(flag, "=")
 			if name == "--authorization-mode" && slices.ContainsFunc(command, func(own string) bool { return strings.HasPrefix(own, "--authorization-config=") }) {
@@ -31,16 +28,13 @@ func StartWith(command []string, files map[string]string) (*Server, error) {
 			}
 			return slices.ContainsFunc(command, func(own string) bool { return strings.HasPrefix(own, name+"=") })
 		})
-		return s.spawn(command[0], "mainstay", slices.Concat(command[1:], common, []string{fmt.Sprint("--secure-port=", port)})...)
+		return s.spawn(command[0], "mainstay", slices.Concat(command[1:], common, []string{"--secure-port=" + port})...)
 	})
 }
 
-func launch(scheme string, files map[string]string, spawn func(s *Server, port int) error) (*Server, error) {
-	ports, err := starter.FreePorts(1)
-	if err != nil {
-		return nil, err
-	}
-	s := Connect(fmt.Sprint(scheme, "://127.0.0.1:", ports[0]), nil)
+func launch(scheme string, files map[string]string, spawn func(s *Server, port string) error) (*Server, error) {
+	s, port := newServer(scheme, nil)
+	var err error
 	if s.directory, err = os.MkdirTemp("", "judge-"); err != nil {
 		return nil, err
 	}
@@ -48,7 +42,7 @@ func launch(scheme string, files map[string]string, spawn func(s *Server, port i
 	for name, content := range files {
 		err = errors.Join(err, os.WriteFile(s.File(name), []byte(content), 0o600))
 	}
-	if err = errors.Join(err, spawn(s, ports[0])); err == nil {
+	if err = errors.Join(err, spawn(s, port)); err == nil {
 		err = s.awaitReady()
 	}
 	if err != nil {

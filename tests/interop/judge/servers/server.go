@@ -42,12 +42,13 @@ var commonFlags = []string{
 
 // Server is a running API server.
 type Server struct {
-	// URL is where the server listens; StoreURL is where the real server's store listens.
-	URL, StoreURL string
-	client        *http.Client
-	codec         *protobuf.Codec
-	directory     string
-	processes     []*starter.Process
+	// URL is where the server listens.
+	URL       string
+	ports     starter.Cleanups
+	client    *http.Client
+	codec     *protobuf.Codec
+	directory string
+	processes []*starter.Process
 }
 
 // Connect uses a server on this machine that was started with the flags that Start gives, and with Isolated.
@@ -58,30 +59,34 @@ func Connect(url string, codec *protobuf.Codec) *Server {
 	return &Server{URL: url, client: client, codec: codec}
 }
 
+// newServer returns a server that has a port of its own, and no process yet.
+func newServer(scheme string, codec *protobuf.Codec) (s *Server, port string) {
+	s = Connect("", codec)
+	address := starter.KeepAddress(&s.ports)
+	s.URL = scheme + "://" + address
+	_, port, _ = strings.Cut(address, ":")
+	return s, port
+}
+
 // Start starts Mainstay's API server. If `kubernetes` names a program, Start runs that program on Mainstay's
 // store instead. The codec is needed only for requests in protobuf.
 func Start(mainstay, kubernetes string, codec *protobuf.Codec, flags ...string) (*Server, error) {
-	ports, err := starter.FreePorts(3)
-	if err != nil {
-		return nil, err
-	}
-	s := Connect(fmt.Sprint("https://127.0.0.1:", ports[0]), codec)
+	s, port := newServer("https", codec)
+	var err error
 	if s.directory, err = os.MkdirTemp("/dev/shm", "judge-"); err != nil {
 		if s.directory, err = os.MkdirTemp("", "judge-"); err != nil {
 			return nil, err
 		}
 	}
-	flags = slices.Concat(commonFlags, flags, []string{fmt.Sprint("--secure-port=", ports[0]), "--enable-priority-and-fairness=false"})
+	flags = slices.Concat(commonFlags, flags, []string{"--secure-port=" + port, "--enable-priority-and-fairness=false"})
 	err = s.writeCredentials()
 	if kubernetes == "" {
 		// Invoked under this name, Mainstay runs no controllers, like the real server.
 		err = errors.Join(err, s.spawn(mainstay, "kube-apiserver", append(flags, "--data-dir=store")...))
 	} else {
-		store, peer := fmt.Sprint("http://127.0.0.1:", ports[1]), fmt.Sprint("http://127.0.0.1:", ports[2])
-		s.StoreURL = store
-		err = errors.Join(err, s.spawn(mainstay, "etcd", "--data-dir=store", "--listen-client-urls="+store, "--advertise-client-urls="+store,
-			"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer),
-			s.spawn(kubernetes, "kube-apiserver", append(flags, "--etcd-servers="+store, "--profiling=false")...))
+		store := starter.NewMember(&s.ports, "default", "store")
+		err = errors.Join(err, s.spawn(mainstay, "etcd", store.FlagsAlone()...),
+			s.spawn(kubernetes, "kube-apiserver", append(flags, "--etcd-servers="+store.URL(), "--profiling=false")...))
 	}
 	if err == nil {
 		err = s.awaitReady()
@@ -155,6 +160,7 @@ func (s *Server) Stop() {
 	for _, process := range s.processes {
 		process.Kill()
 	}
+	s.ports.Run()
 	if s.directory != "" {
 		_ = os.RemoveAll(s.directory)
 	}

@@ -44,7 +44,7 @@ func TestPrometheusAlerts(t *testing.T) {
 	must(0, os.WriteFile(a.File("prometheus.yml"), fmt.Appendf(nil, `{global: {scrape_interval: 2s, evaluation_interval: 2s}, rule_files: [rules.yaml],
  scrape_configs: [{job_name: apiserver, scheme: https, tls_config: {insecure_skip_verify: true}, bearer_token: %s, static_configs: [{targets: [%q]}]}]}`,
 		servers.Token, strings.TrimPrefix(a.URL, "https://")), 0o600))
-	address := fmt.Sprint("127.0.0.1:", must(starter.FreePorts(1))[0])
+	address := starter.KeepAddress(t)
 	must(0, a.Accompany(os.Getenv("PROMETHEUS"), "--config.file=prometheus.yml", "--storage.tsdb.path=series", "--web.listen-address="+address))
 	holds := func(query string) bool {
 		a.send("MERGE", configMaps+"/a", "{}")

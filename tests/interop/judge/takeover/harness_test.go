@@ -28,6 +28,7 @@ import (
 
 	"mainstay.dev/tests/interop/judge/servers"
 	"mainstay.dev/tests/interop/judge/tree"
+	"mainstay.dev/tests/interop/starter"
 )
 
 const (
@@ -63,11 +64,7 @@ func amount(variable string, usual int) int {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain for ", what)
-		}
-	}
+	starter.Until(t, 2*time.Minute, what, holds)
 }
 
 func mainstay() string { return os.Getenv("MAINSTAY_BIN") }
@@ -210,7 +207,7 @@ var mockIdentity = sync.OnceValue(func() tls.Certificate {
 
 // mock serves HTTPS on loopback, and returns its certificate too.
 func mock(t *testing.T, handler http.HandlerFunc) (*httptest.Server, []byte) {
-	return mockAt(t, "127.0.0.1:0", handler)
+	return mockAt(t, starter.KeepAddress(t), handler)
 }
 
 func mockAt(t *testing.T, address string, handler http.HandlerFunc) (*httptest.Server, []byte) {

@@ -50,12 +50,12 @@ func relay(t *testing.T, member string, breaks *atomic.Bool) string {
 func TestHistory(t *testing.T) {
 	const perObject, perBreak, perKill = 20, 15, 400
 	writes := amount("HISTORY_WRITES", 600)
-	ports, directory := must(starter.FreePorts(6)), t.TempDir()
-	url := func(i int) string { return fmt.Sprint("http://127.0.0.1:", ports[i]) }
+	var settings [3]starter.Member
+	for i := range settings {
+		settings[i] = starter.NewMember(t, fmt.Sprint(i), t.TempDir())
+	}
 	run := func(i int) *starter.Process {
-		command := exec.Command(mainstay(), fmt.Sprint("--name=", i), fmt.Sprint("--data-dir=", directory, "/", i), "--listen-client-urls="+url(i),
-			"--advertise-client-urls="+url(i), "--listen-peer-urls="+url(i+3), "--initial-advertise-peer-urls="+url(i+3),
-			fmt.Sprintf("--initial-cluster=0=%s,1=%s,2=%s", url(3), url(4), url(5)))
+		command := exec.Command(mainstay(), settings[i].Flags(starter.InitialCluster(settings[:]...))...)
 		command.Args[0] = "etcd"
 		return starter.Run(t, command)
 	}
@@ -63,7 +63,7 @@ func TestHistory(t *testing.T) {
 	var members []*starter.Process
 	var links []string
 	for i := range 3 {
-		members, links = append(members, run(i)), append(links, relay(t, strings.TrimPrefix(url(i), "http://"), &breaks))
+		members, links = append(members, run(i)), append(links, relay(t, settings[i].Addr, &breaks))
 	}
 	both := []api{start(t, strings.Join(links, ","), ours(), nil), start(t, strings.Join(links, ","), ours(), nil)}
 	for i := 0; i < writes; i += perObject {

@@ -46,8 +46,7 @@ func TestOutsideOfReaders(t *testing.T) {
 					"keys": []tree.Map{{"kty": "EC", "crv": "P-256", "alg": "ES256", "x": encode(point[1:33]), "y": encode(point[33:])}}}))
 			}
 		})
-		refusing, reservation, err := starter.ReservePort()
-		defer must(reservation, err).Close()
+		refusing := must(starter.KeepPort(t))
 		port := func(mode string) int {
 			if mode == "refuses" {
 				return refusing

@@ -65,10 +65,6 @@ func number(name string, usual int) int {
 	return usual
 }
 
-func freeAddress() string {
-	return fmt.Sprint("127.0.0.1:", must(starter.FreePorts(1))[0])
-}
-
 // cluster is a member with a backup, and what runs on it. All files are in dir, which is also the working directory.
 type cluster struct {
 	t          *testing.T
@@ -79,15 +75,13 @@ type cluster struct {
 
 // startStore starts a member.
 func startStore(t *testing.T, flags ...string) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), store: "http://" + freeAddress()}
+	member := starter.NewMember(t, "default", "store")
+	c := &cluster{t: t, dir: t.TempDir(), store: member.URL()}
 	// The test has started the server itself, a moment ago.
 	c.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	c.write("tmp/.keep", "")
 	c.must("mainstay", "backup", "new-key", "backup.key")
-	peer := "http://" + freeAddress()
-	c.start("mainstay", append([]string{"server", "--data-dir=store", "--log-level=warn", "--listen-client-urls=" + c.store,
-		"--advertise-client-urls=" + c.store, "--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
-		"--initial-cluster=default=" + peer}, flags...)...)
+	c.start("mainstay", append([]string{"server", "--log-level=warn"}, member.FlagsAlone(flags...)...)...)
 	c.eventually("the member", func() error { return c.run("mainstay", "health").err })
 	return c
 }
@@ -122,7 +116,7 @@ func (c *cluster) startAPIWith(program, encryption string, more ...string) *star
 	c.write("accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
 	c.write("tokens.csv", token+",admin,admin,system:masters\n")
 	c.write("encryption.yaml", encryption)
-	address := freeAddress()
+	address := starter.KeepAddress(c.t)
 	c.api = "https://" + address
 	c.write("config", fmt.Sprintf(`{"apiVersion": "v1", "kind": "Config", "current-context": "c",
 		"clusters": [{"name": "c", "cluster": {"server": %q, "insecure-skip-tls-verify": true}}],
@@ -218,13 +212,7 @@ func (c *cluster) past(flags ...string) *starter.Process {
 
 func (c *cluster) eventually(what string, check func() error) {
 	c.t.Helper()
-	for deadline := time.Now().Add(timeout); ; time.Sleep(250 * time.Millisecond) {
-		if err := check(); err == nil {
-			return
-		} else if time.Now().After(deadline) {
-			c.t.Fatalf("%s: %v", what, err)
-		}
-	}
+	starter.Eventually(c.t, timeout, what, check)
 }
 
 func (c *cluster) request(method, path, body string) (*http.Response, error) {

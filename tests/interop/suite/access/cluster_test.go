@@ -3,7 +3,6 @@ package access
 
 import (
 	"context"
-	"fmt"
 	"os/exec"
 	"testing"
 	"time"
@@ -43,17 +42,11 @@ func (r result[T]) must(t testing.TB) T {
 // eventually repeats a check until it succeeds.
 func (c cluster) eventually(what string, check func(ctx context.Context) error) {
 	c.Helper()
-	for end := time.Now().Add(limit); ; time.Sleep(20 * time.Millisecond) {
+	starter.Eventually(c, limit, what, func() error {
 		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
-		err := check(ctx)
-		cancel()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			c.Fatalf("%s: %v", what, err)
-		}
-	}
+		defer cancel()
+		return check(ctx)
+	})
 }
 
 // addRoot adds the user that authentication needs.
@@ -84,15 +77,11 @@ func (c cluster) logIn(at *harness.Client, user string) (token string) {
 // proxy starts a gRPC proxy in front of one member, and returns its address.
 func (c cluster) proxy(member *harness.Server) string {
 	c.Helper()
-	for range 20 {
-		addr := fmt.Sprint("127.0.0.1:", of(starter.FreePorts(1)).must(c)[0])
-		cmd := exec.Command(member.Bin.Path, "grpc-proxy", "start", "--listen-addr="+addr, "--endpoints="+member.Addr)
-		cmd.Dir = c.TempDir()
-		// Another process may have taken the port.
-		if starter.Run(c, cmd).Await(c.Context(), limit, starter.Listens("tcp", addr)) == nil {
-			return addr
-		}
+	addr := starter.KeepAddress(c)
+	cmd := exec.Command(member.Bin.Path, "grpc-proxy", "start", "--listen-addr="+addr, "--endpoints="+member.Addr)
+	cmd.Dir = c.TempDir()
+	if err := starter.Run(c, cmd).Await(c.Context(), limit, starter.Listens("tcp", addr)); err != nil {
+		c.Fatal(err)
 	}
-	c.Fatal("the proxy does not start")
-	return ""
+	return addr
 }

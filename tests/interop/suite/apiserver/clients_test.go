@@ -3,7 +3,6 @@ package apiserver
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -74,13 +73,10 @@ func TestSetupEnvtest(t *testing.T) {
 		assets := output(t, dir, nil, "packages/setup-envtest", "use", "1."+minor, "--index", files.URL+"/index", "--bin-dir", t.TempDir(), "-p", "path")
 		// setup-envtest makes the directory read-only.
 		t.Cleanup(func() { _ = os.Chmod(assets, 0o700) })
-		ports, err := starter.FreePorts(1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		store, own := fmt.Sprint("http://127.0.0.1:", ports[0]), t.TempDir()
-		starter.Run(t, exec.Command(assets+"/etcd", "--data-dir="+own+"/store", "--listen-client-urls="+store, "--advertise-client-urls="+store, "--listen-peer-urls=http://127.0.0.1:0"))
-		server := starter.Run(t, exec.Command(assets+"/kube-apiserver", "--etcd-servers="+store, "--cert-dir="+own, "--bind-address=127.0.0.1", "--secure-port=0", "--write-kubeconfig="+own+"/kubeconfig"))
+		own := t.TempDir()
+		store := starter.NewMember(t, "default", own+"/store")
+		starter.Run(t, exec.Command(assets+"/etcd", store.FlagsAlone()...))
+		server := starter.Run(t, exec.Command(assets+"/kube-apiserver", "--etcd-servers="+store.URL(), "--cert-dir="+own, "--bind-address=127.0.0.1", "--secure-port=0", "--write-kubeconfig="+own+"/kubeconfig"))
 		if _, err := server.AwaitLog(t.Context(), waitTimeout, "is served at"); err != nil {
 			t.Fatal(err)
 		}

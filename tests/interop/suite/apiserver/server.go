@@ -2,7 +2,6 @@
 package apiserver
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,7 +52,8 @@ func mustMainstay(t *testing.T) harness.Binary {
 // startWith starts an API server of this binary. Without a store, it keeps the objects itself.
 func startWith(t *testing.T, binary harness.Binary, store *harness.Cluster) *api {
 	t.Helper()
-	a := &api{t: t, binary: binary, store: store, dir: t.TempDir(), port: "0"}
+	a := &api{t: t, binary: binary, store: store, dir: t.TempDir()}
+	_, a.port, _ = strings.Cut(starter.KeepAddress(t), ":")
 	if err := os.WriteFile(filepath.Join(a.dir, "tokens"), []byte(token+",admin,1,system:masters\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -67,11 +67,9 @@ func (a *api) serve() {
 	cmd := exec.Command(a.binary.Path, "apiserver", a.storeFlag(), "--cert-dir="+a.dir, "--token-auth-file="+filepath.Join(a.dir, "tokens"),
 		"--write-kubeconfig="+a.kubeconfig(), "--secure-port="+a.port)
 	a.server = starter.Run(a.t, cmd)
-	address, err := a.server.AwaitAPI(a.t.Context(), waitTimeout, token)
-	if err != nil {
+	if _, err := a.server.AwaitAPI(a.t.Context(), waitTimeout, token); err != nil {
 		a.t.Fatal(err)
 	}
-	a.port = address[strings.LastIndex(address, ":")+1:]
 }
 
 func (a *api) storeFlag() string {
@@ -129,17 +127,5 @@ const waitTimeout = 30 * time.Second
 // eventually repeats a call until it succeeds.
 func eventually(t *testing.T, what string, try func() error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", what, err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+	starter.Eventually(t, waitTimeout, what, try)
 }

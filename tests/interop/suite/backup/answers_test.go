@@ -21,6 +21,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -413,11 +414,5 @@ func parse[T any](t testing.TB, text string) T {
 // eventually waits until a condition holds.
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	pause := 5 * time.Millisecond
-	for limit := time.Now().Add(2 * time.Minute); !holds(); pause = min(2*pause, 300*time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatalf("it does not happen: %s", what)
-		}
-		time.Sleep(pause)
-	}
+	starter.Until(t, 2*time.Minute, what, holds)
 }

@@ -134,22 +134,13 @@ func asUser(t *testing.T, dir string, user int, groups string) harness.Binary {
 	return bin
 }
 
-// memberAs returns a function that starts the same member each time. The harness cannot start it:
-// another user cannot listen on its reserved ports, so they are used on another address.
+// memberAs returns a function that starts the same member each time, with these flags and no others.
 func memberAs(t *testing.T, bin harness.Binary, dataDir string) func(flags ...string) *harness.Server {
-	var addresses [2]string
-	for n := range addresses {
-		port, held, err := starter.ReservePort()
-		must(t, err)
-		t.Cleanup(func() { _ = held.Close() })
-		addresses[n] = fmt.Sprint("127.0.0.2:", port)
-	}
+	member := starter.NewMember(t, "default", dataDir)
 	return func(flags ...string) *harness.Server {
-		client := "http://" + addresses[0]
-		flags = append(flags, "--data-dir", dataDir, "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", "http://"+addresses[1])
-		process := starter.Run(t, exec.Command(bin.Path, append([]string{"server"}, flags...)...))
-		must(t, process.Await(t.Context(), time.Minute, starter.Listens("tcp", addresses[0])))
-		return &harness.Server{Process: process, Addr: addresses[0]}
+		process := starter.Run(t, exec.Command(bin.Path, append([]string{"server"}, member.FlagsAlone(flags...)...)...))
+		must(t, process.Await(t.Context(), time.Minute, starter.Listens("tcp", member.Addr)))
+		return &harness.Server{Process: process, Member: member}
 	}
 }
 

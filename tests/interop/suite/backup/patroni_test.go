@@ -143,9 +143,9 @@ func startPatroni(t *testing.T, name, store string) database {
 		}
 		_ = os.RemoveAll(folder)
 	})
-	ports, err := starter.FreePorts(2)
+	port, err := starter.KeepPort(t)
 	must(t, err)
-	d := database{t, fmt.Sprint("127.0.0.1:", ports[0]), fmt.Sprint(ports[1])}
+	d := database{t, starter.KeepAddress(t), fmt.Sprint(port)}
 	settings := strings.NewReplacer("NAME", name, "API", d.api, "STORE", store, "PORT", d.port,
 		"PROGRAMS", os.Getenv("POSTGRES_BIN"), "FOLDER", folder).Replace(patroniSettings)
 	must(t, os.WriteFile(filepath.Join(folder, "patroni.yml"), []byte(settings), 0o644))
@@ -179,9 +179,5 @@ func (d database) awaits(statement, result string) {
 // patiently waits for a step of Patroni, which takes several of its loops.
 func patiently(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for limit := time.Now().Add(5 * time.Minute); !holds(); time.Sleep(500 * time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatal("timed out: ", what)
-		}
-	}
+	starter.Until(t, 5*time.Minute, what, holds)
 }

@@ -76,9 +76,9 @@ func (g *group) takeOver(l *load, h *hashes, old, target harness.Binary) {
 	g.Helper()
 	g.Swap(0, target)
 	h.await(g, 1)
-	g.lead(1)
+	g.Lead(g.ctx, 1)
 	g.snapshotUnderLoad(l, 0, target)
-	g.lead(0)
+	g.Lead(g.ctx, 0)
 	g.snapshotUnderLoad(l, 1, old)
 	h.await(g, 1)
 	for i := 1; i < len(g.Members); i++ {

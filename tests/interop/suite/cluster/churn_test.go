@@ -39,13 +39,13 @@ func TestChurn(t *testing.T) {
 	const votersMin, votersMax = 3, 5
 	t.Logf("-churnseed %d -changes %d", *churnFlag, *changesFlag)
 	rng := rand.New(rand.NewPCG(*churnFlag, 0))
-	g := startWithin(t, limit+time.Duration(*changesFlag)*20*time.Second, []string{"--snapshot-count=200", "--snapshot-catchup-entries=50"}, kinds(t, "ett")...)
+	g := startWithin(t, limit+time.Duration(*changesFlag)*20*time.Second, []string{"--snapshot-count=200", "--snapshot-catchup-entries=50"}, harness.Mix(t, "ett")...)
 	l, h := g.pacedLoad(churnPause), g.compareHashes()
 	done := map[string]int{}
 	for n := range *changesFlag {
 		l.await(g, 20)
 		voters := len(g.Running())
-		bin := kinds(t, string("et"[rng.IntN(2)]))[0]
+		bin := harness.Mix(t, string("et"[rng.IntN(2)]))[0]
 		switch what := rng.IntN(3); {
 		case voters <= votersMin || voters < votersMax && what > 0:
 			learner := rng.IntN(3) > 0

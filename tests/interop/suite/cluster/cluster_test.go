@@ -45,14 +45,7 @@ var mixes = []string{"eee", "eet", "ett", "ttt"}
 func eachMix(t *testing.T, args []string, test func(g *group, bins []harness.Binary)) {
 	for _, mix := range mixes {
 		t.Run(mix, func(t *testing.T) {
-			var bins []harness.Binary
-			for _, kind := range mix {
-				if kind == 't' {
-					bins = append(bins, harness.MustTarget(t))
-				} else {
-					bins = append(bins, harness.MustEtcd(t, "3.7"))
-				}
-			}
+			bins := harness.Mix(t, mix)
 			test(start(t, args, bins...), bins)
 		})
 	}
@@ -197,28 +190,12 @@ func (g *group) head() (head, compacted int64) {
 	return 0, 0
 }
 
-// lead transfers the leadership to a member.
-func (g *group) lead(i int) {
-	g.Helper()
-	for g.ctx.Err() == nil {
-		now, err := g.Leader(g.ctx)
-		g.must(err)
-		if now == i {
-			return
-		}
-		st, err := g.Members[i].Client(g.T).Maintenance.Status(g.ctx, &pb.StatusRequest{})
-		g.must(err)
-		_, _ = g.Members[now].Client(g.T).Maintenance.MoveLeader(g.ctx, &pb.MoveLeaderRequest{TargetID: st.Header.MemberId})
-	}
-	g.Fatalf("member %d does not become leader", i)
-}
-
 // TestEveryMemberLeads makes each member the leader in turn, and writes.
 func TestEveryMemberLeads(t *testing.T) {
 	eachMix(t, nil, func(g *group, bins []harness.Binary) {
 		g.must(g.writer.Grant(g.ctx, 100, 5000))
 		for i := range bins {
-			g.lead(i)
+			g.Lead(g.ctx, i)
 			g.write(300)
 			g.compact(50)
 			g.agree()
@@ -249,7 +226,7 @@ func TestSnapshotToFollower(t *testing.T) {
 	eachMix(t, args, func(g *group, bins []harness.Binary) {
 		for i := range bins {
 			leader := (i + 1) % len(bins)
-			g.lead(leader)
+			g.Lead(g.ctx, leader)
 			g.write(50)
 			g.Members[i].Kill()
 			g.write(400)
@@ -314,13 +291,9 @@ func TestJoin(t *testing.T) {
 	t.Parallel() // It mostly waits until members are considered healthy.
 	for _, c := range []struct{ name, from, joining string }{{"etcd joins etcd", "e", "e"}, {"target joins etcd", "e", "t"}, {"etcd joins target", "t", "e"}, {"target joins target", "t", "t"}} {
 		t.Run(c.name, func(t *testing.T) {
-			kind := map[string]func() harness.Binary{
-				"e": func() harness.Binary { return harness.MustEtcd(t, "3.7") },
-				"t": func() harness.Binary { return harness.MustTarget(t) },
-			}
-			g := start(t, []string{"--snapshot-count=100"}, kind[c.from]())
+			g := start(t, []string{"--snapshot-count=100"}, harness.Mix(t, c.from)...)
 			g.write(300)
-			server, id := g.Join(g.ctx, kind[c.joining](), true)
+			server, id := g.Join(g.ctx, harness.Mix(t, c.joining)[0], true)
 			g.learnerRefusesWrites(server)
 			g.promote(id)
 			// The leader answers before the new member has applied its promotion.
@@ -328,7 +301,7 @@ func TestJoin(t *testing.T) {
 			g.write(200)
 			g.agree()
 			// The new member must be able to lead.
-			g.lead(1)
+			g.Lead(g.ctx, 1)
 			g.write(100)
 			g.agree()
 		})

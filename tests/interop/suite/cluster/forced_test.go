@@ -17,10 +17,10 @@ func TestForceNewCluster(t *testing.T) {
 	etcd, target := harness.MustEtcd(t, "3.7"), harness.MustTarget(t)
 	for _, mix := range []string{"eee", "ttt"} {
 		t.Run(mix, func(t *testing.T) {
-			g := start(t, nil, kinds(t, mix)...)
+			g := start(t, nil, harness.Mix(t, mix)...)
 			g.write(200)
 			g.caughtUp(g.Members[1].Client(t))
-			id := g.memberID(1)
+			id := g.ID(g.ctx, 1)
 			written, err := g.Members[1].Client(t).Maintenance.HashKV(g.ctx, &pb.HashKVRequest{})
 			g.must(err)
 			for _, s := range g.Members {
@@ -77,11 +77,4 @@ func (g *group) startAlone(bin harness.Binary, dir string, args ...string) alone
 		cluster: hash.Header.ClusterId, member: hash.Header.MemberId, members: len(list.Members),
 		revision: hash.Header.Revision, hash: hash.Hash,
 	}
-}
-
-func (g *group) memberID(i int) uint64 {
-	g.Helper()
-	st, err := g.Members[i].Client(g.T).Maintenance.Status(g.ctx, &pb.StatusRequest{})
-	g.must(err)
-	return st.Header.MemberId
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"mainstay.dev/tests/interop/suite/harness"
 )
 
 var thousandsFlag = flag.Int("thousands", 1, "TestHashes: how many thousands of revisions go between any two disturbances")
@@ -16,13 +18,13 @@ var thousandsFlag = flag.Int("thousands", 1, "TestHashes: how many thousands of 
 func TestHashes(t *testing.T) {
 	for _, mix := range []string{"eet", "ett"} {
 		t.Run(mix, func(t *testing.T) {
-			bins := kinds(t, mix)
+			bins := harness.Mix(t, mix)
 			g := startWithin(t, limit+time.Duration(*thousandsFlag)*time.Minute, []string{"--snapshot-count=500", "--snapshot-catchup-entries=50"}, bins...)
 			g.addData()
 			l, h := g.pacedLoad(loadPause), g.compareHashes()
 			for i := range bins {
 				h.await(g, *thousandsFlag)
-				g.lead((i + 1) % len(bins))
+				g.Lead(g.ctx, (i+1)%len(bins))
 				g.snapshotUnderLoad(l, i, bins[i])
 				h.await(g, *thousandsFlag)
 				g.must(g.Members[i].Pause())
@@ -43,8 +45,8 @@ func TestHashes(t *testing.T) {
 
 // TestSelfHashes checks that the comparison detects a member with different data.
 func TestSelfHashes(t *testing.T) {
-	g := start(t, nil, kinds(t, "e")...)
-	other := start(t, nil, kinds(t, "e")...)
+	g := start(t, nil, harness.Mix(t, "e")...)
+	other := start(t, nil, harness.Mix(t, "e")...)
 	for _, each := range []*group{g, other} {
 		c := each.Members[0].Client(t)
 		for n := range hashEvery + 1 {

@@ -40,7 +40,7 @@ func TestLogins(t *testing.T) {
 			g := start(t, []string{fastLogins}, other, target)
 			g.enableAuth()
 			for leader := range g.Members {
-				g.lead(leader)
+				g.Lead(g.ctx, leader)
 				g.tokensWorkEverywhere()
 			}
 		})

@@ -70,7 +70,7 @@ func (g *group) replaceBinary(service *service, i int, bin harness.Binary) {
 	g.must(err)
 	if leader == i && !g.Members[i].Bin.IsMainstay() {
 		from := time.Now()
-		g.lead((i + 1) % len(g.Members))
+		g.Lead(g.ctx, (i+1)%len(g.Members))
 		for _, s := range g.Members {
 			g.caughtUp(s.Client(g.T))
 		}

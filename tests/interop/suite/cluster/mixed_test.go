@@ -11,20 +11,6 @@ import (
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
-// kinds returns the binaries of a mix: e is etcd 3.7, and t is the target.
-func kinds(t *testing.T, mix string) []harness.Binary {
-	t.Helper()
-	var bins []harness.Binary
-	for _, kind := range mix {
-		if kind == 't' {
-			bins = append(bins, harness.MustTarget(t))
-		} else {
-			bins = append(bins, harness.MustEtcd(t, "3.7"))
-		}
-	}
-	return bins
-}
-
 // TestReplace removes members of one kind and adds members of the other kind, in clusters with
 // either kind as the majority. The leader is one of the removed members. Leases, users and roles
 // must be kept.
@@ -32,20 +18,20 @@ func TestReplace(t *testing.T) {
 	t.Parallel() // It mostly waits until members are considered healthy.
 	for _, mix := range []string{"eet", "ett"} {
 		t.Run(mix, func(t *testing.T) {
-			g := start(t, []string{"--snapshot-count=100"}, kinds(t, mix)...)
+			g := start(t, []string{"--snapshot-count=100"}, harness.Mix(t, mix)...)
 			g.addData()
 			l, h := g.pacedLoad(loadPause), g.compareHashes()
 			for i, kind := range []string{"t", "e", "t"} {
 				l.await(g, 50)
 				if i > 0 {
-					g.lead(i)
+					g.Lead(g.ctx, i)
 				}
 				g.Remove(g.ctx, i)
 				if log := g.Members[i].LogTail(100); !strings.Contains(log, "removed from the cluster") && !strings.Contains(log, "has been permanently removed") {
 					g.Errorf("a removed member of %s says\n%s", g.Members[i].Bin.Label, log)
 				}
 				g.useMembers(l)
-				server, id := g.Join(g.ctx, kinds(t, kind)[0], true)
+				server, id := g.Join(g.ctx, harness.Mix(t, kind)[0], true)
 				g.promote(id)
 				g.caughtUp(server.Client(t))
 				g.useMembers(l)
@@ -115,10 +101,10 @@ func (g *group) checkData() {
 
 // TestAutoTLS tests members that create their own certificates.
 func TestAutoTLS(t *testing.T) {
-	bins := kinds(t, "ett")
+	bins := harness.Mix(t, "ett")
 	g := groupOf(t, limit, harness.StartAutoTLSCluster(t, nil, bins...))
 	for i := range 2 {
-		g.lead(i)
+		g.Lead(g.ctx, i)
 		g.write(20)
 	}
 	g.Members[1].Kill()
@@ -130,10 +116,10 @@ func TestAutoTLS(t *testing.T) {
 // and each receives a snapshot from the other kind.
 func TestPeerTLS(t *testing.T) {
 	args := []string{"--snapshot-count=50", "--snapshot-catchup-entries=10"}
-	bins := kinds(t, "ett")
+	bins := harness.Mix(t, "ett")
 	g := groupOf(t, limit, harness.StartSecureCluster(t, args, bins...))
 	for i := range 2 {
-		g.lead(1 - i)
+		g.Lead(g.ctx, 1-i)
 		g.write(50)
 		g.Members[i].Kill()
 		g.write(300)

@@ -46,11 +46,11 @@ func TestWatchersAndLeases(t *testing.T) {
 	}
 	for _, mix := range mixes {
 		t.Run(mix, func(t *testing.T) {
-			bins := kinds(t, mix)
+			bins := harness.Mix(t, mix)
 			within := limit + time.Duration(max(*watchersFlag, *leasesFlag))*40*time.Millisecond
 			g := startWithin(t, within, []string{"--snapshot-count=50", "--snapshot-catchup-entries=10", "--max-request-bytes=10485760"}, bins...)
 			const victim = 2
-			g.lead(0)
+			g.Lead(g.ctx, 0)
 			head, _ := g.head()
 			began := time.Now()
 			w := g.watch(g.Members[victim], *watchersFlag, head+1)
@@ -62,7 +62,7 @@ func TestWatchersAndLeases(t *testing.T) {
 			g.Members[0].Kill()
 			g.writeWatched(g.Members[victim], "second", "without the old leader")
 			g.Revive(0, bins[0])
-			g.lead(1)
+			g.Lead(g.ctx, 1)
 			g.pauseUntilSnapshot(victim)
 			g.writeWatched(g.Members[0], "third", "after the snapshot")
 

@@ -99,7 +99,7 @@ func (s *side) restart(ctx context.Context, kill bool) error {
 			return err
 		}
 	}
-	again, err := s.server.Move(ctx)
+	again, err := s.server.Restart(ctx)
 	if err != nil {
 		return fmt.Errorf("%s does not come back: %w", s.name, err)
 	}

@@ -19,6 +19,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -107,15 +108,7 @@ func contains(t testing.TB, text string, parts ...string) {
 // until repeats a check until it returns no error.
 func until(t testing.TB, check func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); ; time.Sleep(20 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	must(t, starter.Within(limit, check))
 }
 
 func read(t testing.TB, path string) string {

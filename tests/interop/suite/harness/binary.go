@@ -84,6 +84,19 @@ func MustTarget(t testing.TB) Binary {
 	return b
 }
 
+// Mix returns a binary for each letter: e is etcd 3.7, o is etcd 3.6, and t is the target.
+func Mix(t testing.TB, letters string) (bins []Binary) {
+	t.Helper()
+	for _, letter := range letters {
+		if letter == 't' {
+			bins = append(bins, MustTarget(t))
+		} else {
+			bins = append(bins, MustEtcd(t, map[rune]string{'e': "3.7", 'o': "3.6"}[letter]))
+		}
+	}
+	return bins
+}
+
 // MustCtl is [Ctl] for tests. If the tool is missing, it skips the test, or fails it if CI is set.
 func MustCtl(t testing.TB, name, minor string) string {
 	t.Helper()

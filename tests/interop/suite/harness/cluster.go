@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // clusterArgs are flags that make elections fast.
@@ -30,12 +31,8 @@ type Cluster struct {
 
 	t    testing.TB
 	base Options
-	// placements contains the [Placement] of each initial member. Members that are added later use the default
-	// placement.
-	placements []Placement
-	// peers contains the entries of --initial-cluster by position. The entry of a removed member is
-	// empty.
-	peers []string
+	// listed contains the members that have not been removed, for --initial-cluster.
+	listed []slot
 }
 
 // StartCluster starts one member for each binary and waits until all are healthy. They are killed
@@ -101,93 +98,66 @@ func StartAutoTLSCluster(t testing.TB, args []string, bins ...Binary) *Cluster {
 func startCluster(t testing.TB, base Options, placements []Placement, bins []Binary) *Cluster {
 	t.Helper()
 	base.WorkDir, base.Args = t.TempDir(), append(append([]string{}, clusterArgs...), base.Args...)
-	for try := range portTries {
-		c := &Cluster{t: t, base: base, placements: placements}
-		err := c.bring(bins)
-		if err != nil && try < portTries-1 && slices.ContainsFunc(c.Members, (*Server).portTaken) {
-			for _, s := range c.Members {
-				s.Kill()
-				_ = os.RemoveAll(s.DataDir)
-			}
-			continue
-		}
-		for _, s := range c.Members {
-			endWith(t, s)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	panic("unreachable")
-}
-
-// bring starts all members of a new cluster.
-func (c *Cluster) bring(bins []Binary) error {
-	at, err := freePortsFor(len(bins))
-	if err != nil {
-		return err
-	}
+	c := &Cluster{t: t, base: base}
 	for i := range bins {
-		c.placements[i].move(&at[i])
-		c.peers = append(c.peers, c.entry(i, at[i]))
+		at := c.newSlot(i)
+		placements[i].move(&at)
+		c.listed = append(c.listed, at)
 	}
-	for i, bin := range bins {
-		opts := c.options(i, "new")
-		if opts.restore != nil {
-			if err := opts.restore(opts.member.name, at[i].announced(), opts.member.initial, opts.DataDir); err != nil {
-				return err
-			}
+	for i, at := range c.listed {
+		at.initial = starter.InitialCluster(c.listed...)
+		if base.restore != nil {
+			_, initial, _ := strings.Cut(at.initial, "=")
+			c.must(base.restore(at.Name, at.PeerAddr, initial, at.DataDir))
 		}
-		s, err := spawn(bin, opts, at[i])
-		if err != nil {
-			return err
-		}
-		c.Members = append(c.Members, s)
+		opts := base
+		opts.command = placements[i].Command
+		c.Members = append(c.Members, c.spawn(bins[i], opts, at))
 	}
+	c.waitReady()
+	return c
+}
+
+func (c *Cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *Cluster) newSlot(i int) slot {
+	name := fmt.Sprint("m", i)
+	return newSlot(c.base, name, filepath.Join(c.base.WorkDir, name))
+}
+
+// spawn starts a member for the rest of the test, and does not wait for it.
+func (c *Cluster) spawn(bin Binary, opts Options, at slot) *Server {
+	c.t.Helper()
+	s, err := spawn(bin, opts, at)
+	c.must(err)
+	endWith(c.t, s)
+	return s
+}
+
+func (c *Cluster) waitReady() {
+	c.t.Helper()
 	for _, s := range c.Members {
-		if err := s.waitReady(c.t.Context()); err != nil {
-			return err
-		}
+		c.must(s.waitReady(c.t.Context()))
 	}
-	return nil
-}
-
-func (c *Cluster) options(i int, state string) Options {
-	opts := c.base
-	if i < len(c.placements) {
-		opts.command = c.placements[i].Command
-	}
-	opts.DataDir = filepath.Join(opts.WorkDir, fmt.Sprintf("m%d", i))
-	present := slices.DeleteFunc(slices.Clone(c.peers), func(entry string) bool { return entry == "" })
-	opts.member = &membership{name: fmt.Sprintf("m%d", i), initial: strings.Join(present, ","), state: state}
-	return opts
-}
-
-// entry returns a member's part of --initial-cluster.
-func (c *Cluster) entry(i int, at ports) string {
-	return fmt.Sprintf("m%d=%s%s", i, c.base.peerScheme(), at.announced())
 }
 
 // Swap stops a member and starts another binary with its directory and ports.
 func (c *Cluster) Swap(i int, bin Binary) {
 	c.t.Helper()
-	if err := c.Members[i].Stop(); err != nil {
-		c.t.Fatal(err)
-	}
+	c.must(c.Members[i].Stop())
 	c.Revive(i, bin)
 }
 
 // Revive restarts a member that has exited, with the given binary and the same directory and ports.
 func (c *Cluster) Revive(i int, bin Binary) {
 	c.t.Helper()
-	old := c.Members[i]
-	s, err := launchAt(c.t.Context(), bin, old.opts, old.at)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	endWith(c.t, s)
-	c.Members[i] = s
+	c.Members[i] = c.spawn(bin, c.Members[i].opts, c.Members[i].at)
+	c.must(c.Members[i].waitReady(c.t.Context()))
 }
 
 // ReviveAll is [Cluster.Revive] for all members, which must have exited. It starts them together,
@@ -195,18 +165,9 @@ func (c *Cluster) Revive(i int, bin Binary) {
 func (c *Cluster) ReviveAll(bins ...Binary) {
 	c.t.Helper()
 	for i, bin := range bins {
-		s, err := spawn(bin, c.Members[i].opts, c.Members[i].at)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		endWith(c.t, s)
-		c.Members[i] = s
+		c.Members[i] = c.spawn(bin, c.Members[i].opts, c.Members[i].at)
 	}
-	for _, s := range c.Members {
-		if err := s.waitReady(c.t.Context()); err != nil {
-			c.t.Fatal(err)
-		}
-	}
+	c.waitReady()
 }
 
 // Running returns the positions of the running members.
@@ -224,16 +185,13 @@ func (c *Cluster) Running() []int {
 // process exits.
 func (c *Cluster) Remove(ctx context.Context, i int) {
 	c.t.Helper()
-	st, err := c.Members[i].status(ctx)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	id := c.ID(ctx, i)
 	by := slices.DeleteFunc(c.Running(), func(at int) bool { return at == i })[0]
 	c.untilHealthy(ctx, func() error {
-		_, err := c.Members[by].Client(c.t).Cluster.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: st.Header.MemberId})
+		_, err := c.Members[by].Client(c.t).Cluster.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id})
 		return err
 	})
-	c.peers[i] = ""
+	c.listed = slices.DeleteFunc(c.listed, func(at slot) bool { return at.Name == c.Members[i].Name })
 	if err := c.Members[i].WaitExit(stopWait); err != nil {
 		c.t.Fatal(err, c.Members[i].LogTail(logLines))
 	}
@@ -265,15 +223,12 @@ func (c *Cluster) untilHealthy(ctx context.Context, change func() error) {
 func (c *Cluster) settle(ctx context.Context, s *Server) {
 	c.t.Helper()
 	api := s.Client(c.t)
-	for {
+	err := starter.Retry(ctx, func() error {
 		_, err := api.KV.Range(ctx, &pb.RangeRequest{Key: []byte("k")})
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			c.t.Fatalf("%s at %s serves no reads: %v", s.Bin.Label, s.Addr, err)
-		}
-		time.Sleep(20 * time.Millisecond)
+		return err
+	})
+	if err != nil {
+		c.t.Fatalf("%s at %s serves no reads: %v", s.Bin.Label, s.Addr, err)
 	}
 }
 
@@ -281,28 +236,19 @@ func (c *Cluster) settle(ctx context.Context, s *Server) {
 // and starts it.
 func (c *Cluster) Join(ctx context.Context, bin Binary, learner bool) (*Server, uint64) {
 	c.t.Helper()
-	at, err := freePorts()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	at := c.newSlot(len(c.Members))
 	api := c.Members[c.Running()[0]].Client(c.t)
 	var added *pb.MemberAddResponse
 	c.untilHealthy(ctx, func() (err error) {
-		added, err = api.Cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{c.base.peerScheme() + at.peer}, IsLearner: learner})
+		added, err = api.Cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{at.PeerURL()}, IsLearner: learner})
 		return err
 	})
-	i := len(c.peers)
-	c.peers = append(c.peers, c.entry(i, at))
-	s, err := spawn(bin, c.options(i, "existing"), at)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	endWith(c.t, s)
+	c.listed = append(c.listed, at)
+	at.initial, at.state = starter.InitialCluster(c.listed...), "existing"
+	s := c.spawn(bin, c.base, at)
 	c.Members = append(c.Members, s)
 	if !learner {
-		if err := s.waitReady(ctx); err != nil {
-			c.t.Fatal(err)
-		}
+		c.must(s.waitReady(ctx))
 	}
 	return s, added.Member.ID
 }
@@ -325,6 +271,36 @@ func (c *Cluster) Leader(ctx context.Context) (int, error) {
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
+}
+
+// ID returns the id of a running member.
+func (c *Cluster) ID(ctx context.Context, i int) uint64 {
+	c.t.Helper()
+	st, err := c.Members[i].Client(c.t).Maintenance.Status(ctx, &pb.StatusRequest{})
+	c.must(err)
+	return st.Header.MemberId
+}
+
+// Lead transfers the leadership to a member, and waits until all members that answer know it.
+func (c *Cluster) Lead(ctx context.Context, i int) {
+	c.t.Helper()
+	id := c.ID(ctx, i)
+	c.must(starter.Retry(ctx, func() error {
+		now, err := c.Leader(ctx)
+		if err != nil {
+			return err
+		}
+		if now != i {
+			_, err = c.Members[now].Client(c.t).Maintenance.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: id})
+			return errors.Join(fmt.Errorf("member %d leads instead of %d", now, i), err)
+		}
+		for _, other := range c.Running() {
+			if st, err := c.Members[other].status(ctx); err == nil && st.Leader != id {
+				return fmt.Errorf("member %d does not know that %d leads", other, i)
+			}
+		}
+		return nil
+	}))
 }
 
 // ClusterVersion returns the cluster version from the member's /version page, or an error text.
@@ -359,11 +335,6 @@ func (c *Cluster) Respawn(i int, args ...string) *Server {
 	old := c.Members[i]
 	opts := old.opts
 	opts.Args = append(append([]string{}, opts.Args...), args...)
-	s, err := spawn(old.Bin, opts, old.at)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	endWith(c.t, s)
-	c.Members[i] = s
-	return s
+	c.Members[i] = c.spawn(old.Bin, opts, old.at)
+	return c.Members[i]
 }

@@ -16,13 +16,13 @@ type Placement struct {
 }
 
 // move changes the ports according to the Placement.
-func (p Placement) move(at *ports) {
+func (p Placement) move(at *slot) {
 	if p.Host != "" {
-		for to, port := range map[*string]string{&at.client: "2379", &at.peer: "2380", &at.metrics: "2381"} {
+		for to, port := range map[*string]string{&at.Addr: "2379", &at.PeerAddr: "2380", &at.metrics: "2381"} {
 			*to = net.JoinHostPort(p.Host, port)
 		}
 	}
 	if p.Front != nil {
-		at.front = p.Front(at.peer)
+		at.PeerFront = p.Front(at.PeerAddr)
 	}
 }

@@ -1,13 +1,13 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
@@ -20,8 +20,6 @@ const (
 	// stopWait is the maximum duration of a graceful stop. A leader may need 7 s to transfer its
 	// leadership.
 	stopWait = 30 * time.Second
-	// portTries is the maximum number of start attempts if other processes take the chosen ports.
-	portTries = 20
 	// advertisedPeer is the peer address that all standalone servers advertise. The member and cluster
 	// ids are derived from it, so these servers have the same ids.
 	advertisedPeer = "127.0.0.1:2380"
@@ -52,8 +50,6 @@ type Options struct {
 	autoTLS bool
 	// discovers omits --initial-cluster.
 	discovers bool
-	// member is set for members of a [Cluster].
-	member *membership
 	// restore creates the data directory before the start.
 	restore Restore
 	// command is put in front of the command line.
@@ -62,46 +58,18 @@ type Options struct {
 	login Login
 }
 
-// scheme returns the prefix of client URLs.
-func (o Options) scheme() string {
-	if o.TLS != nil {
-		return "https://"
-	}
-	return "http://"
-}
-
-// peerScheme returns the prefix of peer URLs.
-func (o Options) peerScheme() string {
-	if o.autoTLS {
-		return "https://"
-	}
-	return o.scheme()
-}
-
-// membership defines the cluster to which a server belongs.
-type membership struct {
-	name string
-	// initial is --initial-cluster, and state is --initial-cluster-state.
-	initial, state string
-}
-
 // Server is a process, which may have exited.
 type Server struct {
 	*starter.Process
+	starter.Member
 	// Bin is the binary of the process.
 	Bin Binary
-	// DataDir is the directory in --data-dir.
-	DataDir string
-	// Addr is the client endpoint, HOST:PORT.
-	Addr string
 	// MetricsAddr is the endpoint for metrics and health checks, HOST:PORT. Without Options.Metrics
 	// it is the client endpoint.
 	MetricsAddr string
-	// PeerAddr is the peer endpoint, HOST:PORT.
-	PeerAddr string
 
 	opts Options
-	at   ports
+	at   slot
 }
 
 // Launch starts a server and waits until it is healthy, regardless of alarms.
@@ -109,37 +77,21 @@ func Launch(ctx context.Context, bin Binary, opts Options) (*Server, error) {
 	if opts.WorkDir == "" {
 		return nil, errors.New("harness: WorkDir is required")
 	}
-	if opts.DataDir == "" {
-		opts.DataDir = filepath.Join(opts.WorkDir, "data")
+	s, err := launchAt(ctx, bin, opts, standalone(opts))
+	if err != nil {
+		return nil, err
 	}
-	var err error
-	for range portTries {
-		var s *Server
-		if s, err = launchOnce(ctx, bin, opts); err == nil {
-			return s, nil
-		}
-		if s == nil || !s.portTaken() {
-			return nil, err
-		}
-	}
-	return nil, err
+	return s, nil
 }
 
 // Spawn starts a server without waiting, so that the caller can kill it during the start.
-func Spawn(bin Binary, opts Options) (*Server, error) {
-	at, err := freePorts()
-	if err != nil {
-		return nil, err
-	}
-	return spawn(bin, opts, at)
-}
+func Spawn(bin Binary, opts Options) (*Server, error) { return spawn(bin, opts, standalone(opts)) }
 
-func launchOnce(ctx context.Context, bin Binary, opts Options) (*Server, error) {
-	at, err := freePorts()
-	if err != nil {
-		return nil, err
-	}
-	return launchAt(ctx, bin, opts, at)
+func standalone(opts Options) slot {
+	at := newSlot(opts, "m0", cmp.Or(opts.DataDir, filepath.Join(opts.WorkDir, "data")))
+	at.PeerFront = advertisedPeer
+	at.initial = starter.InitialCluster(at)
+	return at
 }
 
 // Restart kills the server if it still runs, and starts it again with the same directory, ports and
@@ -149,14 +101,7 @@ func (s *Server) Restart(ctx context.Context) (*Server, error) {
 	return launchAt(ctx, s.Bin, s.opts, s.at)
 }
 
-// Move restarts the server with the same directory, but on new ports, because another process may
-// have taken the old ones.
-func (s *Server) Move(ctx context.Context) (*Server, error) {
-	s.Kill()
-	return Launch(ctx, s.Bin, s.opts)
-}
-
-func launchAt(ctx context.Context, bin Binary, opts Options, at ports) (*Server, error) {
+func launchAt(ctx context.Context, bin Binary, opts Options, at slot) (*Server, error) {
 	s, err := spawn(bin, opts, at)
 	if err != nil {
 		return nil, err
@@ -169,7 +114,7 @@ func launchAt(ctx context.Context, bin Binary, opts Options, at ports) (*Server,
 }
 
 // spawn starts a process without waiting.
-func spawn(bin Binary, opts Options, at ports) (*Server, error) {
+func spawn(bin Binary, opts Options, at slot) (*Server, error) {
 	log, err := os.CreateTemp(opts.WorkDir, bin.Label+"-*.log")
 	if err != nil {
 		return nil, err
@@ -193,10 +138,7 @@ func spawn(bin Binary, opts Options, at ports) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{
-		Process: process, Bin: bin, DataDir: opts.DataDir, Addr: at.client, MetricsAddr: at.client, PeerAddr: at.peer,
-		opts: opts, at: at,
-	}
+	s := &Server{Process: process, Member: at.Member, Bin: bin, MetricsAddr: at.Addr, opts: opts, at: at}
 	if opts.Metrics {
 		s.MetricsAddr = at.metrics
 	}
@@ -225,10 +167,4 @@ func (s *Server) Dial() (*Client, error) {
 		return Dial(s.Addr, s.opts.TLS.Dial(), s.opts.login.Dial())
 	}
 	return Dial(s.Addr, s.opts.login.Dial())
-}
-
-// portTaken reports whether the process exited because another process uses one of its ports.
-func (s *Server) portTaken() bool {
-	tail := strings.ToLower(s.LogTail(30))
-	return strings.Contains(tail, "address already in use")
 }

@@ -175,21 +175,14 @@ func (c *cluster) add(program rune, flags []string) *member {
 	m.dir = c.path(m.name)
 	c.check(os.Mkdir(m.dir, 0o700))
 	for _, address := range []*string{&m.client, &m.http, &m.metrics, &m.peer} {
-		port, held, err := starter.ReservePort()
-		c.check(err)
-		c.Cleanup(func() { held.Close() })
-		*address = fmt.Sprint("127.0.0.1:", port)
+		*address = starter.KeepAddress(c)
 	}
 	m.front = c.front(m)
-	m.flags = append([]string{
-		"--name=" + m.name, "--data-dir=data", "--socket-reuse-port", "--bcrypt-cost=4", "--quota-backend-bytes=8388608",
-		"--listen-client-urls=" + c.scheme + m.client, "--advertise-client-urls=" + c.scheme + m.client,
-		"--listen-peer-urls=" + c.scheme + m.peer, "--initial-advertise-peer-urls=" + c.scheme + m.front,
-		"--listen-metrics-urls=http://" + m.metrics,
-	}, flags...)
+	settings := starter.Member{Name: m.name, DataDir: "data", Addr: m.client, PeerAddr: m.peer, PeerFront: m.front}.WithTLS(c.hasTLS)
 	if c.sharesURL && len(c.members) > 0 {
-		m.flags = append(m.flags, "--advertise-client-urls="+c.scheme+c.members[0].client)
+		settings.Front = c.members[0].client
 	}
+	m.flags = append(settings.Flags("--bcrypt-cost=4", "--quota-backend-bytes=8388608", "--listen-metrics-urls=http://"+m.metrics), flags...)
 	if c.hasSecondPort {
 		m.flags = append(m.flags, "--listen-client-http-urls="+c.scheme+m.http)
 	}
@@ -313,13 +306,5 @@ func (c *cluster) expect(user []string, code int, line string, parts ...string) 
 
 func (c *cluster) eventually(holds func() error) {
 	c.Helper()
-	c.check(within(limit, holds))
-}
-
-func within(timeout time.Duration, holds func() error) error {
-	for end := time.Now().Add(timeout); ; time.Sleep(300 * time.Millisecond) {
-		if err := holds(); err == nil || time.Now().After(end) {
-			return err
-		}
-	}
+	c.check(starter.Within(limit, holds))
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // roundsMax is how often advice is taken. One cure may reveal the next problem.
@@ -43,7 +45,7 @@ func (c *cluster) cure() {
 				}
 			}
 		}
-		if within(15*time.Second, c.isHealthy) == nil {
+		if starter.Within(15*time.Second, c.isHealthy) == nil {
 			return
 		}
 	}

@@ -31,26 +31,10 @@ type group struct {
 	ctx context.Context
 }
 
-// start starts a cluster: e is etcd 3.7, o is etcd 3.6, and t is the target.
+// start starts a cluster of a [harness.Mix].
 func start(t *testing.T, mix string, args ...string) *group {
 	t.Helper()
-	var bins []harness.Binary
-	for _, kind := range mix {
-		bins = append(bins, binary(t, kind))
-	}
-	return &group{T: t, Cluster: harness.StartCluster(t, args, bins...), ctx: harness.Context(t, limit)}
-}
-
-func binary(t *testing.T, kind rune) harness.Binary {
-	t.Helper()
-	switch kind {
-	case 'e':
-		return harness.MustEtcd(t, "3.7")
-	case 'o':
-		return harness.MustEtcd(t, "3.6")
-	default:
-		return harness.MustTarget(t)
-	}
+	return &group{T: t, Cluster: harness.StartCluster(t, args, harness.Mix(t, mix)...), ctx: harness.Context(t, limit)}
 }
 
 func (g *group) must(err error) {
@@ -58,38 +42,6 @@ func (g *group) must(err error) {
 	if err != nil {
 		g.Fatal(err)
 	}
-}
-
-// lead transfers the leadership to a member, and waits until all members know it.
-func (g *group) lead(i int) {
-	g.Helper()
-	id := g.id(i)
-	for g.ctx.Err() == nil {
-		now, err := g.Leader(g.ctx)
-		g.must(err)
-		if now != i {
-			_, _ = g.Members[now].Client(g.T).Maintenance.MoveLeader(g.ctx, &pb.MoveLeaderRequest{TargetID: id})
-			continue
-		}
-		agreed := true
-		for _, s := range g.Members {
-			st, err := s.Client(g.T).Maintenance.Status(g.ctx, &pb.StatusRequest{})
-			g.must(err)
-			agreed = agreed && st.Leader == id
-		}
-		if agreed {
-			return
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	g.Fatalf("member %d does not become leader", i)
-}
-
-func (g *group) id(i int) uint64 {
-	g.Helper()
-	st, err := g.Members[i].Client(g.T).Maintenance.Status(g.ctx, &pb.StatusRequest{})
-	g.must(err)
-	return st.Header.MemberId
 }
 
 // renew renews a lease once and returns the reply.
@@ -110,7 +62,7 @@ func TestLeases(t *testing.T) {
 		t.Run(mix, func(t *testing.T) {
 			g := start(t, mix)
 			for leader := range g.Members {
-				g.lead(leader)
+				g.Lead(g.ctx, leader)
 				for i := range g.Members {
 					g.askAboutLeases(i, int64(1000+100*leader+10*i))
 				}
@@ -129,13 +81,13 @@ func (g *group) askAboutLeases(i int, id int64) {
 	g.must(err)
 
 	alive := g.renew(i, id)
-	if alive.TTL != 100 || alive.ID != id || alive.Header.MemberId != g.id(i) || alive.Header.Revision == 0 {
+	if alive.TTL != 100 || alive.ID != id || alive.Header.MemberId != g.ID(g.ctx, i) || alive.Header.Revision == 0 {
 		g.Fatalf("member %d renews %d: %v", i, id, alive)
 	}
 	left, err := c.Lease.LeaseTimeToLive(g.ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 	g.must(err)
 	if left.GrantedTTL != 100 || left.TTL < 60 || left.TTL > 100 || len(left.Keys) != 1 || string(left.Keys[0]) != key ||
-		left.Header.MemberId != g.id(i) || left.Header.Revision == 0 {
+		left.Header.MemberId != g.ID(g.ctx, i) || left.Header.Revision == 0 {
 		g.Fatalf("member %d about %d: %v", i, id, left)
 	}
 
@@ -154,7 +106,7 @@ func (g *group) askAboutLeases(i int, id int64) {
 func TestKeptAlive(t *testing.T) {
 	g := start(t, "ett")
 	for leader := range g.Members {
-		g.lead(leader)
+		g.Lead(g.ctx, leader)
 		follower := (leader + 1) % len(g.Members)
 		c := g.Members[follower].Client(g.T)
 		id := int64(77 + leader)
@@ -163,7 +115,7 @@ func TestKeptAlive(t *testing.T) {
 		moved := false
 		for begun := time.Now(); time.Since(begun) < 5*time.Second; time.Sleep(300 * time.Millisecond) {
 			if !moved && time.Since(begun) > 2*time.Second {
-				g.lead((leader + 2) % len(g.Members))
+				g.Lead(g.ctx, (leader+2)%len(g.Members))
 				moved = true
 			}
 			if reply := g.renew(follower, id); reply.TTL != 3 {
@@ -189,14 +141,14 @@ func TestPromoteThroughFollower(t *testing.T) {
 	}{{"et", 0, 1}, {"et", 1, 0}, {"tt", 0, 1}, {"ee", 0, 1}} {
 		t.Run(fmt.Sprintf("%s led by %d", c.mix, c.leader), func(t *testing.T) {
 			g := start(t, c.mix)
-			_, learner := g.Join(g.ctx, binary(t, 't'), true)
+			_, learner := g.Join(g.ctx, harness.MustTarget(t), true)
 			g.leadVoters(c.leader)
 			promote := func(id uint64) (*pb.MemberPromoteResponse, error) {
 				return g.Members[c.follower].Client(t).Cluster.MemberPromote(g.ctx, &pb.MemberPromoteRequest{ID: id})
 			}
 			_, err := promote(12345)
 			g.refused(err, "etcdserver: member not found")
-			_, err = promote(g.id(c.leader))
+			_, err = promote(g.ID(g.ctx, c.leader))
 			g.refused(err, "etcdserver: can only promote a learner member")
 			var reply *pb.MemberPromoteResponse
 			for {
@@ -206,7 +158,7 @@ func TestPromoteThroughFollower(t *testing.T) {
 				g.refused(err, notInSync)
 				time.Sleep(50 * time.Millisecond)
 			}
-			if len(reply.Members) != 3 || reply.Header.MemberId != g.id(c.follower) || reply.Header.Revision != 0 {
+			if len(reply.Members) != 3 || reply.Header.MemberId != g.ID(g.ctx, c.follower) || reply.Header.Revision != 0 {
 				t.Fatalf("promoted: %v", reply)
 			}
 			for _, m := range reply.Members {
@@ -234,7 +186,7 @@ func (g *group) leadVoters(i int) {
 	g.Helper()
 	all := g.Members
 	g.Members = all[:len(all)-1]
-	g.lead(i)
+	g.Lead(g.ctx, i)
 	g.Members = all
 }
 
@@ -248,7 +200,7 @@ func (g *group) refused(err error, text string) {
 // TestPeerPages compares the replies of members to requests from other members.
 func TestPeerPages(t *testing.T) {
 	g := start(t, "ett")
-	g.lead(0)
+	g.Lead(g.ctx, 0)
 	c := g.Members[0].Client(t)
 	for i := range 20 {
 		_, err := c.KV.Put(g.ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%5)})
@@ -264,7 +216,7 @@ func TestPeerPages(t *testing.T) {
 		_, err := s.Client(t).KV.Range(g.ctx, &pb.RangeRequest{Key: []byte("k")})
 		g.must(err)
 		for _, m := range list.Members {
-			if m.ID == g.id(i) {
+			if m.ID == g.ID(g.ctx, i) {
 				urls[i] = m.PeerURLs[0]
 			}
 		}
@@ -295,7 +247,7 @@ func TestPeerPages(t *testing.T) {
 			// Only the leader handles a promotion itself. A follower may forward it, as etcd's
 			// does.
 			if strings.HasSuffix(ask.path, "/0") {
-				g.lead(i)
+				g.Lead(g.ctx, i)
 			}
 			got := g.ask(urls[i], ask.method, ask.path, ask.body, ask.cluster)
 			if want == "" {

@@ -98,10 +98,9 @@ func TestJoinWithPassword(t *testing.T) {
 	t.Parallel()
 	first := alone(t, harness.MustEtcd(t, "3.6"))
 	enableUsers(t, first.Client(t))
-	ports := ok(starter.FreePorts(2))(t)
-	url := fmt.Sprint("http://127.0.0.1:", ports[0])
+	url := "http://" + starter.KeepAddress(t)
 	join := []string{"server", "--join", first.Addr, "--data-dir", t.TempDir(), "--listen-client-urls", url, "--advertise-client-urls", url,
-		"--listen-peer-urls", fmt.Sprint("http://127.0.0.1:", ports[1])}
+		"--listen-peer-urls", "http://" + starter.KeepAddress(t)}
 	expect(t, 1, "--root-password-file", join...)
 	file := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(file, []byte("wrong"), 0o600))

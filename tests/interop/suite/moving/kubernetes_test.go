@@ -34,7 +34,7 @@ type api struct {
 }
 
 func newAPI(t *testing.T) *api {
-	dir, port := t.TempDir(), ok(starter.FreePorts(1))(t)[0]
+	dir, port := t.TempDir(), ok(starter.KeepPort(t))(t)
 	certs := ok(harness.NewTLS(dir, "admin"))(t)
 	config := &rest.Config{Host: fmt.Sprint("https://127.0.0.1:", port), QPS: -1,
 		TLSClientConfig: rest.TLSClientConfig{CAFile: certs.CAFile, CertFile: certs.CertFile, KeyFile: certs.KeyFile}}

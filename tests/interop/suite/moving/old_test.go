@@ -106,11 +106,9 @@ func TestBornOnOldEtcd(t *testing.T) {
 // TestCopyWithFewRights has an etcd that cannot say whether authentication is on, and a user who may not list users.
 func TestCopyWithFewRights(t *testing.T) {
 	// etcd 3.4 lacks some flags of the harness.
-	etcd, ports := oldEtcd(t, "ETCD_34"), ok(starter.FreePorts(2))(t)
-	source := fmt.Sprint("127.0.0.1:", ports[0])
-	dir := t.TempDir()
-	server := starter.Run(t, exec.Command(etcd.Path, "--data-dir", dir, "--listen-client-urls=http://"+source,
-		"--advertise-client-urls=http://"+source, fmt.Sprint("--listen-peer-urls=http://127.0.0.1:", ports[1])))
+	etcd, member := oldEtcd(t, "ETCD_34"), starter.NewMember(t, "default", t.TempDir())
+	source, dir := member.Addr, member.DataDir
+	server := starter.Run(t, exec.Command(etcd.Path, member.FlagsAlone()...))
 	must(t, server.Await(t.Context(), limit, starter.Listens("tcp", source)))
 	c := ok(harness.Dial(source))(t)
 	defer c.Close()

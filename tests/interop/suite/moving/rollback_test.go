@@ -34,8 +34,8 @@ type member struct {
 
 func newMember(t *testing.T, place place, scheme string) member {
 	dir := t.TempDir()
-	address := fmt.Sprint("127.0.0.1:", ok(starter.KeepPort(t))(t))
-	client, peer := scheme+"://"+address, fmt.Sprint(scheme, "://127.0.0.1:", ok(starter.KeepPort(t))(t))
+	address := starter.KeepAddress(t)
+	client, peer := scheme+"://"+address, scheme+"://"+starter.KeepAddress(t)
 	return member{place, dir, address, []string{
 		"data-dir=data", "listen-client-urls=" + client, "advertise-client-urls=" + client,
 		"listen-peer-urls=" + peer, "initial-advertise-peer-urls=" + peer, "heartbeat-interval=20", "election-timeout=200",

@@ -44,7 +44,7 @@ func newTrial(t *testing.T, voter *harness.Server, certs *harness.TLS, flags ...
 		flags = append(flags, "--cacert", certs.CAFile, "--cert", certs.CertFile, "--key", certs.KeyFile,
 			"--peer-trusted-ca-file", certs.CAFile, "--peer-cert-file", certs.CertFile, "--peer-key-file", certs.KeyFile)
 	}
-	url := fmt.Sprintf("%s://127.0.0.1:%d", scheme, ok(starter.KeepPort(t))(t))
+	url := scheme + "://" + starter.KeepAddress(t)
 	return &trial{t: t, dir: dir, args: append([]string{
 		"trial", "--yes", "--join", voter.Addr, "--data-dir", dir, "--listen-peer-urls", url, "--compare-every=300ms",
 	}, flags...)}

@@ -49,17 +49,18 @@ type cluster struct {
 
 type machine struct {
 	name, dir string
-	port      int
-	process   *starter.Process
-	isHung    bool
+	// settings has no name, because the member takes that from its certificate.
+	settings starter.Member
+	process  *starter.Process
+	isHung   bool
 	// lacksBackup starts it without the flags for the backup.
 	lacksBackup bool
 	client      *harness.Client
 }
 
 func (m *machine) isUp() bool        { return m.process != nil && m.process.Running() && !m.isHung }
-func (m *machine) clientURL() string { return fmt.Sprint("https://127.0.0.1:", m.port) }
-func (m *machine) peerURL() string   { return fmt.Sprint("https://127.0.0.1:", m.port+1) }
+func (m *machine) clientURL() string { return m.settings.URL() }
+func (m *machine) peerURL() string   { return m.settings.PeerURL() }
 func (m *machine) data() string      { return m.dir + "/data" }
 func (m *machine) alone() string     { return m.name + "=" + m.peerURL() }
 
@@ -86,8 +87,10 @@ func newCluster(w *world, name string, index int, shape shape) *cluster {
 	c.write(c.keyFile()+".pub", c.need("backup", "new-key", c.keyFile(), "-o", "name").stdout)
 	var founders, endpoints []string
 	for n := range shape.size + 2 {
-		m := &machine{name: fmt.Sprint("db", n+1), port: 20000 + 1000*index + 10*n}
+		m := &machine{name: fmt.Sprint("db", n+1)}
 		m.dir = c.path("machines", name, m.name)
+		port := 20000 + 1000*index + 10*n
+		m.settings = starter.Member{DataDir: m.data(), Addr: fmt.Sprint("127.0.0.1:", port), PeerAddr: fmt.Sprint("127.0.0.1:", port+1)}.WithTLS(true)
 		c.need("cert", "member", m.name, "127.0.0.1", dir)
 		c.must(os.MkdirAll(m.dir+"/certs", 0o700))
 		for _, file := range []string{"ca.crt", m.name + ".crt", m.name + ".key"} {
@@ -152,7 +155,7 @@ func showing(pair tls.Certificate) *tls.Config {
 
 func (c *cluster) dial(m *machine, pair tls.Certificate) *harness.Client {
 	soon := backoff.Config{BaseDelay: 500 * time.Millisecond, Multiplier: 1, MaxDelay: 500 * time.Millisecond}
-	client, err := harness.Dial(fmt.Sprint("127.0.0.1:", m.port), grpc.WithTransportCredentials(credentials.NewTLS(showing(pair))),
+	client, err := harness.Dial(m.settings.Addr, grpc.WithTransportCredentials(credentials.NewTLS(showing(pair))),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: soon, MinConnectTimeout: time.Minute}))
 	c.must(err)
 	c.Cleanup(func() { _ = client.Close() })
@@ -161,18 +164,14 @@ func (c *cluster) dial(m *machine, pair tls.Certificate) *harness.Client {
 
 // start starts a machine with the cluster's flags, and these.
 func (c *cluster) start(m *machine, more ...string) {
-	advertised, founders := m, c.founders
+	settings, founders := m.settings, c.founders
 	if !slices.Contains(c.members, m) {
 		founders = m.alone()
 	} else if c.sharesURL {
-		advertised = c.members[0]
+		settings.Front = c.members[0].settings.Addr
 	}
-	args := []string{
-		"server", "--certs-dir=" + m.dir + "/certs", "--data-dir=" + m.data(), "--initial-cluster=" + founders,
-		"--listen-client-urls=" + m.clientURL(), "--advertise-client-urls=" + advertised.clientURL(),
-		"--listen-peer-urls=" + m.peerURL(), "--initial-advertise-peer-urls=" + m.peerURL(),
-		"--quota-backend-bytes=8388608", "--heartbeat-interval=250", "--election-timeout=2500",
-	}
+	args := append([]string{"server"}, settings.Flags("--certs-dir="+m.dir+"/certs", "--initial-cluster="+founders,
+		"--quota-backend-bytes=8388608", "--heartbeat-interval=250", "--election-timeout=2500")...)
 	if m != c.scratch && !m.lacksBackup {
 		args = append(args, "--backup-to="+c.location(), fmt.Sprint("--backup-keep=daily=7,last=", kept))
 		if m == c.spare {

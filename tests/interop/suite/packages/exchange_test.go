@@ -126,16 +126,8 @@ func TestArm64InMixedCluster(t *testing.T) {
 			expect(ctx, t, member, written)
 		}
 	}
-	for i, member := range cluster.Members {
-		status, err := member.Client(t).Maintenance.Status(ctx, &pb.StatusRequest{})
-		check(t, err)
-		insist(ctx, t, func() error {
-			leader, err := cluster.Leader(ctx)
-			if err == nil {
-				_, err = cluster.Members[leader].Client(t).Maintenance.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: status.Header.MemberId})
-			}
-			return err
-		})
+	for i := range cluster.Members {
+		cluster.Lead(ctx, i)
 		agree((i+1)%3, byte(i))
 	}
 	cluster.Swap(0, arm64(midPages))

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -43,19 +42,7 @@ func putAndGet(ctx context.Context, t *testing.T, writer, reader *harness.Client
 // insist retries a call until it succeeds.
 func insist(ctx context.Context, t *testing.T, call func() error) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := call()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatal(err)
-		case <-tick.C:
-		}
-	}
+	check(t, starter.Retry(ctx, call))
 }
 
 // dial connects to a member. The connection is closed at the end of the test.

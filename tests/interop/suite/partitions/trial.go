@@ -50,15 +50,7 @@ func eachCombination(t *testing.T, test func(t *testing.T, bins []harness.Binary
 	for _, mix := range combinations() {
 		t.Run(mix, func(t *testing.T) {
 			t.Parallel()
-			var bins []harness.Binary
-			for _, kind := range mix {
-				if kind == 't' {
-					bins = append(bins, harness.MustTarget(t))
-				} else {
-					bins = append(bins, harness.MustEtcd(t, "3.7"))
-				}
-			}
-			test(t, bins)
+			test(t, harness.Mix(t, mix))
 		})
 	}
 }

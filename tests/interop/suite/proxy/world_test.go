@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"fmt"
 	"os/exec"
 	"testing"
 	"time"
@@ -16,9 +15,6 @@ import (
 
 // limit is the maximum duration of each test.
 const limit = 30 * time.Second
-
-// portTries is the maximum number of start attempts if other processes take the chosen port.
-const portTries = 20
 
 // world is a server, and the program that runs the proxies in front of it.
 type world struct {
@@ -53,28 +49,13 @@ func (w world) start(t *testing.T, kind string, args ...string) string {
 
 func start(t *testing.T, bin harness.Binary, kind string, args ...string) string {
 	t.Helper()
-	for range portTries {
-		addr := fmt.Sprint("127.0.0.1:", of(starter.FreePorts(1)).must(t)[0])
-		if run(t, bin, addr, append([]string{kind, "start", "--listen-addr=" + addr}, args...)) {
-			return addr
-		}
-	}
-	t.Fatalf("%s %s does not start", bin.Label, kind)
-	return ""
-}
-
-// run starts a proxy. It returns false if the proxy exits immediately, for example because its port is
-// in use.
-func run(t *testing.T, bin harness.Binary, addr string, args []string) bool {
-	t.Helper()
-	cmd := exec.Command(bin.Path, args...)
+	addr := starter.KeepAddress(t)
+	cmd := exec.Command(bin.Path, append([]string{kind, "start", "--listen-addr=" + addr}, args...)...)
 	cmd.Dir = t.TempDir()
-	proxy := starter.Run(t, cmd)
-	err := proxy.Await(t.Context(), limit, starter.Listens("tcp", addr))
-	if err != nil && proxy.Running() {
+	if err := starter.Run(t, cmd).Await(t.Context(), limit, starter.Listens("tcp", addr)); err != nil {
 		t.Fatal(err)
 	}
-	return err == nil
+	return addr
 }
 
 // dial connects etcd's client to a proxy or server.

@@ -16,6 +16,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"mainstay.dev/tests/interop/starter"
 	"mainstay.dev/tests/interop/suite/harness"
 )
 
@@ -94,7 +95,7 @@ func TestDelayOfDu(t *testing.T) {
 func TestDelayOfFloods(t *testing.T) {
 	needsQuiet(t)
 	if kind, addr, isChild := strings.Cut(os.Getenv("QUOTA_FLOOD"), "@"); isChild {
-		flood(t, dial(t, &harness.Server{Addr: addr}, "a"), kind)
+		flood(t, dial(t, &harness.Server{Member: starter.Member{Addr: addr}}, "a"), kind)
 		return
 	}
 	args := []string{"--quota-backend-bytes=8Gi", "--auto-compaction-retention=5s", "--bcrypt-cost=4"}

@@ -114,9 +114,8 @@ func configMap(name string, version int) string {
 
 func startControlPlane(t *testing.T, program, stores, dir, user string) controlPlane {
 	cert := func(name string) string { return filepath.Join(dir, "certs", name) }
-	ports, err := starter.FreePorts(1)
+	port, err := starter.KeepPort(t)
 	must(t, err)
-	port := ports[0]
 	signing, err := harness.NewTLS(t.TempDir(), "tokens")
 	must(t, err)
 	tokens := filepath.Join(dir, "tokens")

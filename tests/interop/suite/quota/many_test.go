@@ -119,13 +119,13 @@ func TestManyControlPlanes(t *testing.T) {
 
 // startStore starts three members, and returns their URLs with commas.
 func startStore(t *testing.T, dir string) (members []*starter.Process, stores string) {
-	ports, err := starter.FreePorts(6)
-	must(t, err)
-	url := func(index int) string { return fmt.Sprint("https://127.0.0.1:", ports[index]) }
-	for index := range 3 {
-		cmd := exec.Command(harness.MustTarget(t).Path, "server", fmt.Sprint("--name=m", index), fmt.Sprintf("--initial-cluster=m0=%s,m1=%s,m2=%s", url(3), url(4), url(5)),
-			"--listen-client-urls="+url(index), "--advertise-client-urls="+url(index), "--listen-peer-urls="+url(3+index), "--initial-advertise-peer-urls="+url(3+index),
-			"--auto-compaction-retention=5m", "--bcrypt-cost=4")
+	var all [3]starter.Member
+	for index := range all {
+		all[index] = starter.NewMember(t, fmt.Sprint("m", index), fmt.Sprint("data", index)).WithTLS(true)
+	}
+	for _, member := range all {
+		flags := member.Flags(starter.InitialCluster(all[:]...), "--auto-compaction-retention=5m", "--bcrypt-cost=4")
+		cmd := exec.Command(harness.MustTarget(t).Path, append([]string{"server"}, flags...)...)
 		for _, prefix := range []string{"--", "--peer-"} {
 			cmd.Args = append(cmd.Args, prefix+"cert-file=certs/store.crt", prefix+"key-file=certs/store.key", prefix+"trusted-ca-file=certs/ca.crt", prefix+"client-cert-auth")
 		}
@@ -136,7 +136,7 @@ func startStore(t *testing.T, dir string) (members []*starter.Process, stores st
 		_, err := member.AwaitLog(t.Context(), time.Minute, "ready to serve client requests")
 		must(t, err)
 	}
-	return members, url(0) + "," + url(1) + "," + url(2)
+	return members, all[0].URL() + "," + all[1].URL() + "," + all[2].URL()
 }
 
 func (p controlPlane) populate() {

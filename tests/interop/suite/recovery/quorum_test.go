@@ -65,11 +65,9 @@ func TestLostQuorum(t *testing.T) {
 				t.Errorf("apply says something else than the plan:\n%s", said)
 			}
 			refused(t, "has changed since the plan was made", apply...)
-			// The harness still reserves the ports of the lost members, so the new ones must share
-			// them.
 			for _, command := range commands[1:] {
 				command = strings.ReplaceAll(command, "DIRECTORY", filepath.Join(t.TempDir(), "data"))
-				serve(t, t.TempDir(), command+" --socket-reuse-port")
+				serve(t, t.TempDir(), command)
 			}
 			waitForMembers(t, c, 3)
 			for _, member := range cluster.Members {

@@ -193,12 +193,9 @@ func (w *world) up() []int {
 
 // start starts a member with its original flags, plus the given ones.
 func (w *world) start(n int, more ...string) *member {
-	clients := "http://" + w.address(n, 2379)
-	args := []string{
-		fmt.Sprintf("--name=m%d", n), "--data-dir=" + w.data(n),
-		"--listen-peer-urls=" + w.peerURL(n), "--initial-advertise-peer-urls=" + w.peerURL(n),
-		"--listen-client-urls=" + clients, "--advertise-client-urls=" + clients,
-	}
+	args := starter.Member{
+		Name: fmt.Sprint("m", n), DataDir: w.data(n), Addr: w.address(n, 2379), PeerAddr: w.address(n, 2380), HasPeerTLS: w.peerScheme == "https",
+	}.Flags()
 	if slices.Contains(w.listed, n) {
 		args = append(args, "--initial-cluster="+w.list(w.listed))
 	}

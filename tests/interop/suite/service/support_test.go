@@ -107,10 +107,8 @@ func awaitLog(t *testing.T, s *harness.Server, pattern string) string {
 // awaitExit waits until a server has stopped by itself, with text in its log.
 func awaitExit(t *testing.T, s *harness.Server, text string) {
 	t.Helper()
-	for end := time.Now().Add(patience); s.Running() && time.Now().Before(end); {
-		time.Sleep(50 * time.Millisecond)
-	}
-	if s.Running() || !strings.Contains(s.Log(), text) {
+	check(t, s.WaitExit(patience))
+	if !strings.Contains(s.Log(), text) {
 		t.Fatalf("the server has not stopped with %q:\n%s", text, s.LogTail(20))
 	}
 }

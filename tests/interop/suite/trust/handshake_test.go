@@ -15,9 +15,9 @@ import (
 func TestKeyExchange(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 2)
-	db1, db2, metrics := s.machines[0], s.machines[1], s.address()
+	db1, db2, metrics := s.machines[0], s.machines[1], starter.KeepAddress(s)
 	s.start(db1, "--listen-metrics-urls=https://"+metrics)
-	for _, address := range []string{db1.client, db1.peer, metrics} {
+	for _, address := range []string{db1.Addr, db1.PeerAddr, metrics} {
 		for version, expected := range map[uint16]tls.CurveID{tls.VersionTLS13: tls.X25519MLKEM768, tls.VersionTLS12: tls.X25519} {
 			config := showing(s.pair("db2"))
 			config.MaxVersion = version
@@ -36,7 +36,7 @@ func TestKeyExchange(t *testing.T) {
 			},
 			func(url string) *starter.Process {
 				s.check(os.RemoveAll(s.path("db2/data")))
-				s.spawn(db2, "--initial-cluster=go="+url+",db2=https://"+db2.peer)
+				s.spawn(db2, "--initial-cluster=go="+url+",db2=https://"+db2.PeerAddr)
 				return db2.process
 			},
 		} {
@@ -59,7 +59,7 @@ func TestChecksOfPortsAndAFileThatHangs(t *testing.T) {
 	db1 := s.machines[0]
 	s.found()
 	for _, sent := range []string{"", "no TLS"} {
-		for _, address := range []string{db1.client, db1.peer} {
+		for _, address := range []string{db1.Addr, db1.PeerAddr} {
 			conn, err := net.Dial("tcp", address)
 			s.check(err)
 			_, _ = conn.Write([]byte(sent))

@@ -91,8 +91,8 @@ func (m *model) compare(machines []*machine) (err error) {
 	for _, at := range machines {
 		for n, pair := range m.made {
 			isValid := m.isValid(pair)
-			isRight := works(pair, at.client) == isValid && (!isMember(pair) || works(pair, at.peer) == isValid)
-			err = errors.Join(err, unless(isRight, "certificate %d, %s, works at %s: %v", n, pair.Leaf.Subject, at.name, !isValid))
+			isRight := works(pair, at.Addr) == isValid && (!isMember(pair) || works(pair, at.PeerAddr) == isValid)
+			err = errors.Join(err, unless(isRight, "certificate %d, %s, works at %s: %v", n, pair.Leaf.Subject, at.Name, !isValid))
 		}
 	}
 	return err
@@ -143,7 +143,7 @@ func (m *model) revoke() {
 		m.settle()
 	case m.down != nil:
 		m.Log(line)
-		m.refused(line, "the list is stored, but "+m.down.name+" cannot be checked")
+		m.refused(line, "the list is stored, but "+m.down.Name+" cannot be checked")
 	default:
 		m.do(line)
 	}
@@ -152,7 +152,7 @@ func (m *model) revoke() {
 func (m *model) rotate() {
 	without := ""
 	if m.down != nil {
-		without = " --without " + m.down.name
+		without = " --without " + m.down.Name
 	}
 	switch m.rotation++; m.rotation {
 	case 1:
@@ -169,8 +169,8 @@ func (m *model) rotate() {
 			m.equip(other)
 		}
 		m.check(m.compare(others))
-		m.awaitFinding("trust-differs", "fail", missed.name)
-		m.refused("cert rotate-ca finish"+without, "still trusted at "+missed.name+"\n")
+		m.awaitFinding("trust-differs", "fail", missed.Name)
+		m.refused("cert rotate-ca finish"+without, "still trusted at "+missed.Name+"\n")
 		m.equip(missed)
 		m.do("cert rotate-ca finish" + without)
 		m.awaitFinding("trust-differs", "fail")
@@ -185,10 +185,10 @@ func (m *model) rotate() {
 func (m *model) bringBack() bool {
 	switch {
 	case m.down != nil:
-		m.Log("start ", m.down.name)
+		m.Log("start ", m.down.Name)
 		m.start(m.down)
 	case m.removed != nil:
-		m.do("cert member --overwrite " + m.removed.name + " 127.0.0.1")
+		m.do("cert member --overwrite " + m.removed.Name + " 127.0.0.1")
 		m.join(m.removed)
 	default:
 		return false
@@ -199,15 +199,15 @@ func (m *model) bringBack() bool {
 
 // wipe leaves a machine without data, and without a revocation list.
 func (m *model) wipe(one *machine) {
-	m.check(os.RemoveAll(m.path(one.name)))
+	m.check(os.RemoveAll(m.path(one.Name)))
 	m.equip(one)
 }
 
 func (m *model) join(one *machine) {
 	m.wipe(one)
-	m.start(one, "--join=https://"+m.up()[0].client)
+	m.start(one, "--join=https://"+m.up()[0].Addr)
 	m.await(func() error {
-		out, _ := m.try("member list --endpoints https://" + one.client)
+		out, _ := m.try("member list --endpoints https://" + one.Addr)
 		return unless(strings.Count(out, "voter") == len(m.up()), "not all vote: %s", out)
 	})
 }
@@ -215,7 +215,7 @@ func (m *model) join(one *machine) {
 func (m *model) stopOrReturn() {
 	if !m.bringBack() {
 		m.down = pick(m, m.machines)
-		m.Log("kill ", m.down.name)
+		m.Log("kill ", m.down.Name)
 		m.down.process.Kill()
 		m.insist("put a b --timeout 2s")
 	}
@@ -224,10 +224,10 @@ func (m *model) stopOrReturn() {
 func (m *model) removeOrReturn() {
 	if !m.bringBack() {
 		m.removed = pick(m, m.machines)
-		m.Log("remove ", m.removed.name)
+		m.Log("remove ", m.removed.Name)
 		m.stop(m.removed)
-		m.insist("member remove --yes --if-exists " + m.removed.name)
-		m.lose(m.removed.name, "")
+		m.insist("member remove --yes --if-exists " + m.removed.Name)
+		m.lose(m.removed.Name, "")
 		m.settle()
 	}
 }
@@ -263,7 +263,7 @@ func (m *model) restore() {
 	}
 	first := m.machines[0]
 	m.wipe(first)
-	out := m.do(fmt.Sprintf("restore --from %s --revision %d --users old --name db1 --data-dir db1/data --initial-cluster db1=https://%s", m.backup, m.revision, first.peer))
+	out := m.do(fmt.Sprintf("restore --from %s --revision %d --users old --name db1 --data-dir db1/data --initial-cluster db1=https://%s", m.backup, m.revision, first.PeerAddr))
 	m.check(unless(strings.Contains(out, " cert sync`"), "no warning: %s", out))
 	m.start(first)
 	for _, one := range m.machines[1:] {

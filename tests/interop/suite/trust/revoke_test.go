@@ -10,11 +10,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mainstay.dev/tests/interop/starter"
 )
 
 // connect opens a connection that has been served once.
 func (s *site) connect(pair tls.Certificate, m *machine) *tls.Conn {
-	conn, err := tls.Dial("tcp", m.client, showing(pair))
+	conn, err := tls.Dial("tcp", m.Addr, showing(pair))
 	s.check(err)
 	s.Cleanup(func() { _ = conn.Close() })
 	s.check(ask(conn))
@@ -39,7 +41,7 @@ func (s *site) awaitFile(name, text string) {
 // flagged has etcd's flags for the files of a machine.
 func flagged(m *machine) (flags []string) {
 	for _, side := range []string{"--", "--peer-"} {
-		flags = append(flags, side+"cert-file=certs/"+m.name+".crt", side+"key-file=certs/"+m.name+".key", side+"trusted-ca-file=certs/ca.crt", side+"client-cert-auth")
+		flags = append(flags, side+"cert-file=certs/"+m.Name+".crt", side+"key-file=certs/"+m.Name+".key", side+"trusted-ca-file=certs/ca.crt", side+"client-cert-auth")
 	}
 	return flags
 }
@@ -112,7 +114,7 @@ func TestSnapshotRestoreWarnsOfLaterRevocations(t *testing.T) {
 		}
 		s.run("etcdctl snapshot save saved.db")
 		for n, command := range []string{"etcdutl snapshot restore", "restore --from"} {
-			url := "https://" + s.address()
+			url := "https://" + starter.KeepAddress(s)
 			out := s.run(fmt.Sprintf("%s saved.db --data-dir %v%d --initial-advertise-peer-urls %s --initial-cluster default=%[4]s", command, warns, n, url))
 			s.check(unless(strings.Contains(out, " cert sync") == warns, "%s: %s", command, out))
 		}
@@ -126,7 +128,7 @@ func TestMembersWithTheFlagsOfEtcd(t *testing.T) {
 	s.run("cert sync --offline")
 	for _, m := range s.machines {
 		s.copy(m, "ca.crl")
-		s.launch(m, s.binary, append([]string{"server", s.initialCluster(), "--client-crl-file=certs/ca.crl"}, flagged(m)...)...)
+		s.launch(m, s.binary, append([]string{"server", starter.InitialCluster(s.machines...), "--client-crl-file=certs/ca.crl"}, flagged(m)...)...)
 	}
 	s.found()
 	ann := s.pair("ann")
@@ -150,7 +152,7 @@ func TestAJoinerLearnsThatItIsBarred(t *testing.T) {
 	s.insist("member remove db3 --yes --if-exists")
 	s.expect(s.pair("db3"), false)
 	s.check(os.RemoveAll(s.path("db3/data")))
-	s.spawn(db3, "--join=https://"+s.machines[0].client)
+	s.spawn(db3, "--join=https://"+s.machines[0].Addr)
 	s.awaitLog(db3, "A successor needs a new key")
 }
 
@@ -180,7 +182,7 @@ func TestLostMachineAndFullDatabase(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)
 	for _, m := range s.machines {
-		s.spawn(m, s.initialCluster(), "--quota-backend-bytes=1048576")
+		s.spawn(m, starter.InitialCluster(s.machines...), "--quota-backend-bytes=1048576")
 	}
 	s.found()
 	lost := s.pair("db3")

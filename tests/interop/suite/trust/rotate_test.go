@@ -44,7 +44,7 @@ func TestEvidenceSurvivesARestart(t *testing.T) {
 
 	s.awaitFinding("handshakes-refused", "warn")
 	for range 25 {
-		_, err := get(stale, "https://"+db1.client)
+		_, err := get(stale, db1.URL())
 		s.check(unless(err != nil, "the old authority has signed the member's certificate"))
 	}
 	s.refused("cert rotate-ca finish", "127.0.0.1 has refused a member's certificate")
@@ -149,7 +149,7 @@ func (a *apiServer) restart() {
 	}
 	var stores []string
 	for _, m := range a.machines {
-		stores = append(stores, "https://"+m.client)
+		stores = append(stores, m.URL())
 	}
 	_, port, _ := strings.Cut(a.listens, ":")
 	a.write("tokens.csv", []byte("admin,admin,1,system:masters\n"))
@@ -185,13 +185,13 @@ func TestEtcdAndAPIServer(t *testing.T) {
 	s := newSite(t, 3)
 	etcd := s.machines[2]
 	launchEtcd := func() {
-		s.launch(etcd, harness.MustEtcd(t, "3.7").Path, append(flagged(etcd), s.initialCluster(), "--client-crl-file=certs/ca.crl", "--peer-crl-file=certs/ca.crl")...)
+		s.launch(etcd, harness.MustEtcd(t, "3.7").Path, append(flagged(etcd), starter.InitialCluster(s.machines...), "--client-crl-file=certs/ca.crl", "--peer-crl-file=certs/ca.crl")...)
 	}
 	restartEtcd := func() {
 		etcd.process.Kill()
 		launchEtcd()
 		s.awaitLog(etcd, ready)
-		s.insist("put a b --endpoints https://" + etcd.client)
+		s.insist("put a b --endpoints https://" + etcd.Addr)
 	}
 	step := func(line string) {
 		s.run("cert rotate-ca " + line)
@@ -212,7 +212,7 @@ func TestEtcdAndAPIServer(t *testing.T) {
 	s.copy(etcd, "ca.crl")
 	launchEtcd()
 	s.found()
-	api := &apiServer{site: s, listens: s.address()}
+	api := &apiServer{site: s, listens: starter.KeepAddress(s)}
 	api.restart()
 
 	s.refused("cert revoke db3", "would cut off db3")

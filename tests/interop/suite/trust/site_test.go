@@ -27,8 +27,8 @@ type site struct {
 }
 
 type machine struct {
-	name, client, peer string
-	process            *starter.Process
+	starter.Member
+	process *starter.Process
 }
 
 func (m *machine) isUp() bool { return m.process != nil && m.process.Running() }
@@ -43,9 +43,9 @@ func newSite(t *testing.T, machines int) *site {
 	s.run("cert init")
 	s.run("cert user root")
 	for n := range machines {
-		m := &machine{name: fmt.Sprint("db", n+1), client: s.address(), peer: s.address()}
+		m := &machine{Member: starter.NewMember(t, fmt.Sprint("db", n+1), "data").WithTLS(true)}
 		s.machines = append(s.machines, m)
-		s.run("cert member " + m.name + " 127.0.0.1")
+		s.run("cert member " + m.Name + " 127.0.0.1")
 		s.equip(m)
 	}
 	return s
@@ -66,13 +66,6 @@ func (s *site) check(err error) {
 	}
 }
 
-func (s *site) address() string {
-	port, held, err := starter.ReservePort()
-	s.check(err)
-	s.Cleanup(func() { _ = held.Close() })
-	return fmt.Sprint("127.0.0.1:", port)
-}
-
 func (s *site) path(parts ...string) string { return filepath.Join(s.dir, filepath.Join(parts...)) }
 
 func (s *site) read(name string) []byte {
@@ -90,12 +83,12 @@ func (s *site) write(name string, content []byte) {
 
 func (s *site) copy(m *machine, files ...string) {
 	for _, file := range files {
-		s.write(m.name+"/certs/"+file, s.read("certs/"+file))
+		s.write(m.Name+"/certs/"+file, s.read("certs/"+file))
 	}
 }
 
 // equip copies what a member needs, which does not include the revocation list.
-func (s *site) equip(m *machine) { s.copy(m, "ca.crt", m.name+".key", m.name+".crt") }
+func (s *site) equip(m *machine) { s.copy(m, "ca.crt", m.Name+".key", m.Name+".crt") }
 
 func (s *site) up() []*machine {
 	return slices.DeleteFunc(slices.Clone(s.machines), func(m *machine) bool { return !m.isUp() })
@@ -105,7 +98,7 @@ func (s *site) up() []*machine {
 func (s *site) try(line string) (string, error) {
 	var endpoints []string
 	for _, m := range s.up() {
-		endpoints = append(endpoints, "https://"+m.client)
+		endpoints = append(endpoints, m.URL())
 	}
 	cmd := exec.CommandContext(harness.Context(s, 2*time.Minute), s.binary, strings.Fields(line)...)
 	cmd.Dir = s.dir
@@ -139,15 +132,7 @@ func (s *site) refused(line, text string) {
 
 func (s *site) await(condition func() error) {
 	s.Helper()
-	for ctx := harness.Context(s, time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		err := condition()
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			s.Fatal(err)
-		}
-	}
+	s.check(starter.Within(time.Minute, condition))
 }
 
 func unless(holds bool, format string, args ...any) error {
@@ -158,10 +143,8 @@ func unless(holds bool, format string, args ...any) error {
 }
 
 func (s *site) launch(m *machine, program string, args ...string) {
-	cmd := exec.Command(program, append(args, "--name="+m.name, "--data-dir=data", "--socket-reuse-port",
-		"--listen-client-urls=https://"+m.client, "--advertise-client-urls=https://"+m.client,
-		"--listen-peer-urls=https://"+m.peer, "--initial-advertise-peer-urls=https://"+m.peer)...)
-	cmd.Dir, cmd.Env = s.path(m.name), append(os.Environ(), "MAINSTAY_TEST_CHECK_MILLIS=1000")
+	cmd := exec.Command(program, append(args, m.Flags()...)...)
+	cmd.Dir, cmd.Env = s.path(m.Name), append(os.Environ(), "MAINSTAY_TEST_CHECK_MILLIS=1000")
 	m.process = starter.Run(s, cmd)
 }
 
@@ -185,19 +168,11 @@ func (s *site) start(m *machine, flags ...string) {
 
 func (s *site) stop(m *machine) { _ = m.process.Stop(time.Minute) }
 
-func (s *site) initialCluster() string {
-	var all []string
-	for _, m := range s.machines {
-		all = append(all, m.name+"=https://"+m.peer)
-	}
-	return "--initial-cluster=" + strings.Join(all, ",")
-}
-
 // found starts the machines that do not run, as the first members of a cluster.
 func (s *site) found() {
 	for _, m := range s.machines {
 		if !m.isUp() {
-			s.spawn(m, s.initialCluster())
+			s.spawn(m, starter.InitialCluster(s.machines...))
 		}
 	}
 	for _, m := range s.machines {
@@ -235,7 +210,7 @@ func works(pair tls.Certificate, address string) bool {
 func (s *site) expect(pair tls.Certificate, shallWork bool) {
 	s.Helper()
 	for _, m := range s.up() {
-		s.check(unless(works(pair, m.client) == shallWork, "%s works at %s: %v", pair.Leaf.Subject, m.name, !shallWork))
+		s.check(unless(works(pair, m.Addr) == shallWork, "%s works at %s: %v", pair.Leaf.Subject, m.Name, !shallWork))
 	}
 }
 

@@ -1,14 +1,12 @@
 package twin
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -33,15 +31,15 @@ type cluster struct {
 	links   [clients + 1][clients + 1]link
 	dialers dialers
 	// ports keeps the ports reserved while their member is down.
-	ports    []*os.File
+	ports    starter.Cleanups
 	isClosed atomic.Bool
 	crashes  atomic.Int64
 }
 
 type member struct {
-	position     int
-	client, peer endpoint
-	disk         syncs.Disk
+	starter.Member
+	position int
+	disk     syncs.Disk
 	// probe is the judge's own client, which no fault of a link affects.
 	probe   *clientv3.Client
 	process atomic.Pointer[starter.Process]
@@ -56,9 +54,6 @@ type member struct {
 	state   string
 	proxies []net.Listener
 }
-
-// endpoint has two addresses, which differ if there is a proxy in front of the member.
-type endpoint struct{ listen, front string }
 
 // startCluster starts the members, and does not wait for them. It has proxies only for the links that
 // the schedules affect. If logDir is empty, the logs are removed with the cluster.
@@ -82,16 +77,19 @@ func startCluster(bin harness.Binary, logDir string, schedules ...Schedule) (_ *
 			return nil, err
 		}
 	}
-	needs := func(is func(fault) bool) bool {
-		return slices.ContainsFunc(schedules, func(s Schedule) bool { return s.has(is) })
+	front := func(address string, needsProxy func(fault) bool) string {
+		if slices.ContainsFunc(schedules, func(s Schedule) bool { return s.has(needsProxy) }) {
+			return starter.KeepAddress(&c.ports)
+		}
+		return address
 	}
 	for position := range schedules[0].size {
 		// etcd would reserve 123 MB for each member. Mainstay reserves little, and would otherwise write that.
 		m := &member{position: position, state: "new", disk: syncs.Disk{IsVolatile: true, ReservesNothing: !bin.IsMainstay()}}
-		if err := errors.Join(c.reserve(&m.client, needs(fault.isOfClientLinks)), c.reserve(&m.peer, needs(fault.isOfLinks))); err != nil {
-			return nil, err
-		}
-		if m.probe, err = c.connect([]string{m.client.listen}, eagerReconnects); err != nil {
+		name := fmt.Sprint("m", position)
+		m.Member = starter.NewMember(&c.ports, name, filepath.Join(c.dir, name)).WithTLS(c.tls != nil)
+		m.Front, m.PeerFront = front(m.Addr, fault.isOfClientLinks), front(m.PeerAddr, fault.isOfLinks)
+		if m.probe, err = c.connect([]string{m.Addr}, eagerReconnects); err != nil {
 			return nil, err
 		}
 		c.members = append(c.members, m)
@@ -104,20 +102,6 @@ func startCluster(bin harness.Binary, logDir string, schedules ...Schedule) (_ *
 	return c, nil
 }
 
-func (c *cluster) reserve(e *endpoint, hasProxy bool) error {
-	for _, address := range []*string{&e.listen, &e.front} {
-		port, held, err := starter.ReservePort()
-		if err != nil {
-			return err
-		}
-		*address, c.ports = fmt.Sprint("127.0.0.1:", port), append(c.ports, held)
-	}
-	if !hasProxy {
-		e.front = e.listen
-	}
-	return nil
-}
-
 func (c *cluster) url(address string) string {
 	if c.tls != nil {
 		return "https://" + address
@@ -125,21 +109,8 @@ func (c *cluster) url(address string) string {
 	return "http://" + address
 }
 
-func (m *member) name() string { return fmt.Sprint("m", m.position) }
-
-func (c *cluster) dataDir(m *member) string { return filepath.Join(c.dir, m.name()) }
-
 func (c *cluster) start(m *member) error {
-	var initial []string
-	for _, other := range c.members {
-		initial = append(initial, other.name()+"="+c.url(other.peer.front))
-	}
-	args := slices.Concat(c.bin.Prefix, []string{
-		"--name=" + m.name(), "--data-dir=" + c.dataDir(m), "--socket-reuse-port",
-		"--listen-client-urls=" + c.url(m.client.listen), "--advertise-client-urls=" + c.url(m.client.front),
-		"--listen-peer-urls=" + c.url(m.peer.listen), "--initial-advertise-peer-urls=" + c.url(m.peer.front),
-		"--initial-cluster=" + strings.Join(initial, ","), "--initial-cluster-state=" + m.state,
-	})
+	args := slices.Concat(c.bin.Prefix, m.Flags(starter.InitialCluster(c.members...), "--initial-cluster-state="+m.state))
 	if c.tls != nil {
 		args = append(args, c.tls.Flags()...)
 	}
@@ -151,7 +122,7 @@ func (c *cluster) start(m *member) error {
 			c.crashes.Add(1)
 		}
 	}
-	process, err := starter.Start(cmd, starter.Options{Log: filepath.Join(c.logDir, m.name()+".log"), Prepare: m.disk.Attach, OnExit: countCrash})
+	process, err := starter.Start(cmd, starter.Options{Log: filepath.Join(c.logDir, m.Name+".log"), Prepare: m.disk.Attach, OnExit: countCrash})
 	if err != nil {
 		return err
 	}
@@ -194,8 +165,6 @@ func (c *cluster) close() {
 		m.kill()
 		_ = m.probe.Close()
 	}
-	for _, port := range c.ports {
-		_ = port.Close()
-	}
+	c.ports.Run()
 	_ = os.RemoveAll(c.dir)
 }

@@ -103,23 +103,22 @@ func startControlPlane(t *testing.T, bin harness.Binary, isPinned bool, schedule
 	p := &controlPlane{t: t, store: store}
 	var endpoints []string
 	for _, m := range store.members {
-		endpoints = append(endpoints, store.url(m.client.front))
+		endpoints = append(endpoints, m.URL())
 	}
 	if isPinned {
 		p.pinned, endpoints = store.members[0], endpoints[:1]
 	}
 	certs, err := harness.NewTLS(store.dir, "kube-apiserver")
 	must(err)
-	port, held, err := starter.ReservePort()
+	port, err := starter.KeepPort(t)
 	must(err)
-	t.Cleanup(func() { _ = held.Close() })
 	p.url = fmt.Sprint("https://127.0.0.1:", port)
 	must(os.WriteFile(filepath.Join(store.dir, "tokens"), []byte(kubeToken+",admin,1,system:masters\n"), 0o600))
 	must(os.WriteFile(filepath.Join(store.dir, "kubeconfig"), fmt.Appendf(nil, `{"kind": "Config", "apiVersion": "v1", "current-context": "c",
 		"clusters": [{"name": "c", "cluster": {"server": %q, "certificate-authority": %q}}], "users": [{"name": "c", "user": {"token": %q}}],
 		"contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}]}`, p.url, certs.CAFile, kubeToken), 0o600))
 	api, err := p.start("kube-apiserver",
-		"--etcd-servers="+strings.Join(endpoints, ","), fmt.Sprint("--secure-port=", port), "--permit-port-sharing", "--bind-address=127.0.0.1",
+		"--etcd-servers="+strings.Join(endpoints, ","), fmt.Sprint("--secure-port=", port), "--bind-address=127.0.0.1",
 		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--tls-cert-file="+certs.CertFile, "--tls-private-key-file="+certs.KeyFile, "--token-auth-file="+filepath.Join(store.dir, "tokens"),
 		"--authorization-mode=RBAC", "--service-account-issuer="+p.url,

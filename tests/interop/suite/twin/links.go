@@ -21,11 +21,14 @@ const (
 // link is one direction between two ends. Its faults are counted, because they may overlap.
 type link struct{ cuts, resets, lags atomic.Int64 }
 
+// endpoint has two addresses, which differ if there is a proxy in front of the member.
+type endpoint struct{ listen, front string }
+
 func (c *cluster) openProxies(m *member) error {
 	sharesPort := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error {
 		return socket.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
 	}}
-	for at, sender := range map[endpoint]func(net.Conn) int{m.peer: c.dialer, m.client: func(net.Conn) int { return int(clients) }} {
+	for at, sender := range map[endpoint]func(net.Conn) int{{m.PeerAddr, m.PeerFront}: c.dialer, {m.Addr, m.Front}: func(net.Conn) int { return int(clients) }} {
 		if at.front == at.listen {
 			continue
 		}

@@ -65,13 +65,13 @@ func (l *load) connect(c *cluster, s Schedule, byRole []*member) error {
 	var all []string
 	for r := range role(s.size) {
 		m := byRole[r]
-		all = append(all, m.client.front)
+		all = append(all, m.Front)
 		// An application would move away from a member before its removal.
 		if s.hits(r, "replace") {
 			continue
 		}
 		hearsLate := s.hits(r, "pause") || s.has(func(f fault) bool { return f.isOfClientLinks() && slices.Contains(f.who, r) })
-		if err := add(&client{name: r.String(), member: m, hearsLate: hearsLate}, m.client.front); err != nil {
+		if err := add(&client{name: r.String(), member: m, hearsLate: hearsLate}, m.Front); err != nil {
 			return err
 		}
 	}

@@ -204,7 +204,7 @@ func (r *Run) inspect(c *cluster, l *load) error {
 		r.Broken = broken.Error()
 	}
 	witness.kill()
-	log, err := readLog(c.dataDir(witness))
+	log, err := readLog(witness.DataDir)
 	markLateProposals(r.Calls, log)
 	return err
 }
@@ -214,7 +214,7 @@ func (r *Run) timeline(t clock, byRole []*member) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s\nsecond 0 is %s\n", r.Schedule, t.zero.UTC().Format(time.RFC3339Nano))
 	for i, m := range byRole {
-		fmt.Fprintf(&text, "%s is %s\n", role(i), m.name())
+		fmt.Fprintf(&text, "%s is %s\n", role(i), m.Name)
 	}
 	fmt.Fprintf(&text, "ended: %s\n", strings.Join(r.Ended, " "))
 	for _, c := range r.Calls {

@@ -53,7 +53,7 @@ func (c *cluster) awaitService() error {
 				return err
 			})
 			if err != nil {
-				failures[i] = fmt.Errorf("%s does not serve: %w\n%s", m.name(), err, m.process.Load().LogTail(5))
+				failures[i] = fmt.Errorf("%s does not serve: %w\n%s", m.Name, err, m.process.Load().LogTail(5))
 			}
 		})
 	}

@@ -22,7 +22,7 @@ func (c *cluster) remove(m *member) error {
 	m.mu.Lock()
 	m.state = "existing"
 	m.mu.Unlock()
-	return errors.Join(err, c.changeProcess(m, 1, 0), os.RemoveAll(c.dataDir(m)))
+	return errors.Join(err, c.changeProcess(m, 1, 0), os.RemoveAll(m.DataDir))
 }
 
 // rejoin adds an empty member at the addresses of a removed one: first as a learner, then as a voter.
@@ -30,7 +30,7 @@ func (c *cluster) rejoin(m *member) error {
 	defer m.isReplaced.Store(false)
 	err := c.reconfigure(m, func(ctx context.Context, api *clientv3.Client, listed *pb.Member) (err error) {
 		if listed == nil {
-			_, err = api.MemberAddAsLearner(ctx, []string{c.url(m.peer.front)})
+			_, err = api.MemberAddAsLearner(ctx, []string{m.PeerURL()})
 		}
 		return err
 	})
@@ -65,7 +65,7 @@ func (c *cluster) reconfigure(m *member, change func(context.Context, *clientv3.
 			return err
 		}
 		for _, listed := range list.Members {
-			if slices.Contains(listed.PeerURLs, c.url(m.peer.front)) {
+			if slices.Contains(listed.PeerURLs, m.PeerURL()) {
 				return change(ctx, api, listed)
 			}
 		}

@@ -67,7 +67,7 @@ func (l *load) churn() {
 
 // story asks the cluster what has happened to it.
 func (c *cluster) story(roles map[string]string) ([]Incident, error) {
-	args := []string{"status", "--since=1h", "--output=json", "--endpoints=" + c.url(c.members[0].client.listen)}
+	args := []string{"status", "--since=1h", "--output=json", "--endpoints=" + c.url(c.members[0].Addr)}
 	if c.tls != nil {
 		args = append(args, "--cacert="+c.tls.CAFile, "--cert="+c.tls.CertFile, "--key="+c.tls.KeyFile)
 	}

@@ -39,6 +39,7 @@ type system struct {
 type running struct {
 	dir, url  string
 	processes []*starter.Process
+	ports     starter.Cleanups
 	// last is the command line of the newest process.
 	last     []string
 	niceness int
@@ -50,11 +51,12 @@ func (s system) start(parent string) (*running, error) {
 	if err != nil {
 		return nil, err
 	}
-	port, err := starter.FreePorts(3)
+	r := &running{dir: dir, niceness: s.niceness}
+	port, err := starter.KeepPort(&r.ports)
 	if err != nil {
 		return nil, err
 	}
-	r := &running{dir: dir, niceness: s.niceness, url: fmt.Sprint("https://127.0.0.1:", port[0])}
+	r.url = fmt.Sprint("https://127.0.0.1:", port)
 	tokens := filepath.Join(dir, "tokens")
 	users := token + ",admin,1,system:masters\n" + schedulerToken + ",system:kube-scheduler,2\n" + developerToken + ",developer,3\n"
 	if err := os.WriteFile(tokens, []byte(users), 0o600); err != nil {
@@ -64,12 +66,12 @@ func (s system) start(parent string) (*running, error) {
 		return nil, err
 	}
 	common := append([]string{
-		fmt.Sprint("--secure-port=", port[0]), "--bind-address=127.0.0.1", "--token-auth-file=" + tokens,
+		fmt.Sprint("--secure-port=", port), "--bind-address=127.0.0.1", "--token-auth-file=" + tokens,
 		"--service-cluster-ip-range=10.0.0.0/24",
 	}, s.access...)
-	store, peer := fmt.Sprint("http://127.0.0.1:", port[1]), fmt.Sprint("http://127.0.0.1:", port[2])
-	err = r.run(s.store, "--data-dir="+filepath.Join(dir, "data"), "--listen-client-urls="+store, "--advertise-client-urls="+store,
-		"--listen-peer-urls="+peer, "--quota-backend-bytes=8589934592")
+	member := starter.NewMember(&r.ports, "default", filepath.Join(dir, "data"))
+	store := member.URL()
+	err = r.run(s.store, member.FlagsAlone("--quota-backend-bytes=8589934592")...)
 	if err == nil {
 		err = r.wait(store + "/health")
 	}
@@ -128,6 +130,7 @@ func (r *running) stop() {
 	for _, process := range slices.Backward(r.processes) {
 		_ = process.Stop(8 * time.Second)
 	}
+	r.ports.Run()
 	os.RemoveAll(r.dir)
 }
 

@@ -61,14 +61,15 @@ func startCluster(s server, with equipment) (_ *cluster, err error) {
 	return c, c.revive()
 }
 
-func (c *cluster) url(member, port int) string {
+func (c *cluster) settings(member int) starter.Member {
+	name, host := fmt.Sprint("m", member), fmt.Sprintf("127.%d.%d.%d", c.number>>8, c.number&255, member+1)
 	if c.network != nil {
-		return fmt.Sprintf("http://%s:%d", c.network.address(member), port)
+		host = c.network.address(member)
 	}
-	return fmt.Sprintf("http://127.%d.%d.%d:%d", c.number>>8, c.number&255, member+1, port)
+	return starter.Member{Name: name, DataDir: filepath.Join(c.dir, name), Addr: host + ":2379", PeerAddr: host + ":2380"}
 }
 
-func (c *cluster) endpoint(member int) string { return c.url(member, 2379) }
+func (c *cluster) endpoint(member int) string { return c.settings(member).URL() }
 
 func (c *cluster) log(name any) string {
 	dir := c.dir
@@ -79,19 +80,12 @@ func (c *cluster) log(name any) string {
 }
 
 func (c *cluster) start(member int) (err error) {
-	var command, initial []string
-	for i := range size {
-		initial = append(initial, fmt.Sprintf("m%d=%s", i, c.url(i, 2380)))
-	}
+	var command []string
 	if c.network != nil {
 		command = c.network.enter(member)
 	}
-	name := fmt.Sprintf("m%d", member)
-	command = slices.Concat(command, []string{c.bin.Path}, c.bin.Prefix, []string{
-		"--name=" + name, "--data-dir=" + filepath.Join(c.dir, name), "--initial-cluster=" + strings.Join(initial, ","),
-		"--listen-client-urls=" + c.endpoint(member), "--advertise-client-urls=" + c.endpoint(member),
-		"--listen-peer-urls=" + c.url(member, 2380), "--initial-advertise-peer-urls=" + c.url(member, 2380),
-	})
+	initial := starter.InitialCluster(c.settings(0), c.settings(1), c.settings(2))
+	command = slices.Concat(command, []string{c.bin.Path}, c.bin.Prefix, c.settings(member).Flags(initial))
 	var prepare func() error
 	if c.disks != nil {
 		prepare = c.disks[member].Attach
