@@ -1,6 +1,6 @@
 module mainstay.dev/tests/interop/kubectl
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/pmezard/go-difflib v1.0.1-0.20181226105442-5d4384ee4fb2
