@@ -80,9 +80,10 @@ fn refusal(target: &Target, config: &node::Config) -> String {
     let from = target.directory().map_or_else(|| "BACKUP".to_owned(), |dir| shell_path(dir).to_string());
     format!(
         "this member has no data, and would create an empty cluster, but the backup at {} belongs to a cluster. If other members \
-         still have their data, start them first. Otherwise restore it: `mainstay restore --from {from} --data-dir {} --name {} \
-         --initial-cluster {} --take-over`. To start empty on purpose, give --backup-to another location, or rename \
-         owner/cluster.json there to owner/free",
+         still have their data, start them, and then start this one with --replace-lost-member and --join ADDRESS of one of \
+         them; a restore would create a second cluster. If no member has data, restore the backup, with all members in \
+         --initial-cluster: `mainstay restore --from {from} --data-dir {} --name {} --initial-cluster {} --take-over`. To start \
+         empty on purpose, give --backup-to another location, or rename owner/cluster.json there to owner/free",
         target.url(),
         shell_path(&config.data_dir),
         shell_word(&config.name),

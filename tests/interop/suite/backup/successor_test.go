@@ -137,6 +137,10 @@ func TestLostDisk(t *testing.T) {
 	if log := empty.Log(); empty.ExitError() == nil || !strings.Contains(log, "mainstay restore --from "+target) || !strings.Contains(log, "owner/free") {
 		t.Fatal(log)
 	}
+	// The member cannot know whether others run, as on kubeadm's first node, which lists only itself.
+	if log := empty.Log(); !strings.Contains(log, "--replace-lost-member and --join") {
+		t.Fatalf("the refusal names no way back into a running cluster: %s", log)
+	}
 
 	must(t, os.Rename(filepath.Join(target, "owner", "cluster.json"), filepath.Join(target, "owner", "free")))
 	member = backedUp(t, target, harness.Options{DataDir: empty.DataDir})
