@@ -110,8 +110,8 @@ var mishaps = []mishap{
 		c.expect(c.root, 0, "backup now --to single --encrypt-to none")
 	}},
 	{name: "second-backup-ended", finding: "backup-stopped", fits: protected, isSlow: true, act: func(c *cluster, _ *member) {
-		writer := starter.Run(c, c.command(c.root, "backup", "run", "--to", "second", "--encrypt-to", "none"))
-		c.eventually(func() error { return c.says(c.root, "get --prefix mainstay/backup/memory/", "second") })
+		writer := starter.Run(c, c.command(c.root, "backup", "run", "--to", "elsewhere", "--encrypt-to", "none"))
+		c.eventually(func() error { return c.says(c.root, "get --prefix mainstay/backup/memory/", "elsewhere") })
 		c.check(writer.Stop(limit))
 	}, mend: func(c *cluster, _ *member) { c.endBackup() }},
 	{name: "half-a-certificate", finding: "tls-files", fits: secured, endsStart: true, act: func(c *cluster, m *member) {
@@ -164,5 +164,5 @@ func accuse(c *cluster, m *member) {
 
 // endBackup runs the command with which doctor lets an operator say that a backup has ended.
 func (c *cluster) endBackup() {
-	c.expect(c.root, 0, regexp.MustCompile(`del mainstay/backup/memory/\w+`).FindString(c.expect(c.root, 3, "doctor")))
+	c.expect(c.root, 0, regexp.MustCompile(`del mainstay/backup/memory/\w+`).FindString(c.expect(c.root, 3, "doctor"))+" --yes")
 }
