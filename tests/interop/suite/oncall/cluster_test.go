@@ -55,6 +55,8 @@ type machine struct {
 	isHung   bool
 	// lacksBackup starts it without the flags for the backup.
 	lacksBackup bool
+	// isNamedEtcd starts it under the name etcd.
+	isNamedEtcd bool
 	client      *harness.Client
 }
 
@@ -182,7 +184,11 @@ func (c *cluster) start(m *machine, more ...string) {
 			args = append(args, "--backup-encrypt-to="+strings.TrimSpace(c.read(c.keyFile()+".pub")))
 		}
 	}
-	process, err := starter.Start(c.command(context.Background(), append(args, more...)...), starter.Options{Log: m.dir + "/log"})
+	cmd := c.command(context.Background(), append(args, more...)...)
+	if m.isNamedEtcd {
+		cmd.Args = append([]string{"etcd"}, cmd.Args[2:]...)
+	}
+	process, err := starter.Start(cmd, starter.Options{Log: m.dir + "/log"})
 	c.must(err)
 	m.process = process
 }

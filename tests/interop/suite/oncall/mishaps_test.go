@@ -307,7 +307,8 @@ func (c *cluster) recoverHastily(choice int) {
 	c.mend(0)
 }
 
-// refound starts two emptied members with their old flags, and the third as a cluster of its own.
+// refound starts two emptied members with their old flags, with which they must wait. Under the name etcd and without a backup,
+// they found a cluster, and the third then starts as a cluster of its own.
 func (c *cluster) refound(int) {
 	if len(c.members) < 3 {
 		return
@@ -316,6 +317,16 @@ func (c *cluster) refound(int) {
 	c.killAll()
 	for _, m := range c.members[1:] {
 		c.wipe(m)
+		c.start(m)
+	}
+	for _, m := range c.members[1:] {
+		c.await("the refusal of "+m.name, func() error {
+			return unless(strings.Contains(m.process.Log(), "this member has no data"), "it has not said that it waits")
+		})
+	}
+	for _, m := range c.members[1:] {
+		c.wipe(m)
+		m.isNamedEtcd, m.lacksBackup = true, true
 		c.start(m)
 	}
 	c.await("the emptied members", func() error { _, err := c.members[1].listMembers(); return err })
