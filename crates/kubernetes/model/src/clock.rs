@@ -2,13 +2,19 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use chrono::{DateTime, Datelike, Timelike};
+use jiff::{
+    Timestamp,
+    civil::{DateTime, datetime},
+    fmt::temporal::Pieces,
+    tz::Offset,
+};
 
 /// A billion years. Protobuf can carry later times, which cannot be formatted as dates.
 const SECONDS_MAX: i64 = 1 << 55;
 /// The calendar repeats every 400 years.
 const CYCLE_YEARS: i64 = 400;
 const CYCLE_SECONDS: i64 = 146_097 * 24 * 60 * 60;
+const EPOCH: DateTime = datetime(1970, 1, 1, 0, 0, 0, 0);
 
 /// A point in time, in seconds and nanoseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,9 +35,9 @@ impl Moment {
     /// As `2026-12-21T08:30:00Z`, without fractions of a second.
     pub fn text(self) -> String {
         let seconds = self.seconds.clamp(-SECONDS_MAX, SECONDS_MAX);
-        // Whole cycles are counted apart, because the library's dates end with the year 262,142.
-        let time =
-            DateTime::from_timestamp(seconds % CYCLE_SECONDS, 0).expect("it is within 400 years of 1970");
+        // Whole cycles are counted apart, because the library's dates end with the year 9999.
+        let time = Timestamp::from_second(seconds % CYCLE_SECONDS).expect("it is within 400 years of 1970");
+        let time = Offset::UTC.to_datetime(time);
         let year = i64::from(time.year()) + seconds / CYCLE_SECONDS * CYCLE_YEARS;
         // Padded formats would take ten times as long, and an object has several times.
         let mut text = String::with_capacity(27);
@@ -47,9 +53,7 @@ impl Moment {
             (':', time.second()),
         ] {
             text.push(sign);
-            text.extend(
-                [number / 10, number % 10].into_iter().filter_map(|digit| char::from_digit(digit, 10)),
-            );
+            text.extend([number / 10, number % 10].map(|digit| char::from(b'0' + digit.cast_unsigned())));
         }
         text + "Z"
     }
@@ -66,11 +70,21 @@ impl Moment {
 
     /// Parses either form, with any offset from UTC.
     pub fn parse(text: &str) -> Option<Moment> {
-        let time = DateTime::parse_from_rfc3339(text).ok()?;
-        let nanos = time.timestamp_subsec_nanos();
-        // Unlike Go, the library accepts a leap second, a space for the T, and Unicode's minus sign.
-        let is_strict = nanos < 1_000_000_000 && text.bytes().all(|byte| byte.is_ascii_graphic());
-        is_strict.then_some(Moment { seconds: time.timestamp(), nanos })
+        let (clock, rest) = text.split_at_checked("2026-12-21T08:30:00".len())?;
+        let (fraction, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-'])?);
+        // The library reads all of ISO 8601, and leap seconds. Go does not, but takes any number of digits in a fraction.
+        let is_strict = matches!(clock.as_bytes(), [.., b'T' | b't', _, _, b':', _, _, b':', b'0'..=b'5', _])
+            && matches!(fraction.as_bytes(), [] | [b'.', ..])
+            && fraction.bytes().skip(1).all(|byte| byte.is_ascii_digit())
+            && matches!(zone.as_bytes(), [_] | [b'+' | b'-', _, _, b':', _, _]);
+        let text = [clock, fraction.get(..".123456789".len()).unwrap_or(fraction), zone].concat();
+        let pieces = Pieces::parse(&text).ok().filter(|_| is_strict)?;
+        let time = pieces.date().to_datetime(pieces.time()?);
+        let offset =
+            Some(pieces.to_numeric_offset()?.seconds()).filter(|seconds| seconds.abs() < 24 * 3600)?;
+        // The library's timestamps end before the last day of 9999, but its dates do not.
+        let whole = time.with().subsec_nanosecond(0).build().ok()?.duration_since(EPOCH).as_secs();
+        Some(Moment { seconds: whole - i64::from(offset), nanos: time.subsec_nanosecond().cast_unsigned() })
     }
 }
 
@@ -96,6 +110,8 @@ mod tests {
         }
         let local = Moment::parse("2026-12-21T04:18:06.123456789+02:00").unwrap();
         assert_eq!(local.micro_text(), "2026-12-21T02:18:06.123456Z");
+        assert_eq!(Moment::parse("2026-12-21t02:18:06.123456789999z"), Some(local));
+        assert_eq!(Moment::parse("1969-12-31T23:59:59.5Z"), Some(Moment { seconds: -1, nanos: 500_000_000 }));
     }
 
     #[test]
@@ -108,6 +124,12 @@ mod tests {
             "2026-12-21T02:18:06",
             "2026-12-21 02:18:06Z",
             "2026-12-21T02:18:06.Z",
+            "2026-12-21T02:18:06,5Z",
+            "2026-12-21T02:18:06.123456789xZ",
+            "2026-12-21T02:18Z",
+            "20261221T021806Z",
+            "2026-12-21T02:18:06+0200",
+            "2026-12-21T02:18:06Z[UTC]",
             "2026-12-21T24:00:00Z",
             "2016-12-31T23:59:60Z",
             "2026-12-21T02:18:06+2:00",

@@ -145,7 +145,7 @@ impl Object {
             is_deleting: self.is_deleting() || self.is_uninstalling(),
             deleted_at: self
                 .is_deleting()
-                .then(|| Time::parse(self.text("metadata.deletionTimestamp"), Time(0)).ok())
+                .then(|| Time::parse(self.text("metadata.deletionTimestamp")))
                 .flatten(),
             is_derived: self.is_derived() || self.path() == JOBS && self.has_finished(),
             is_deleted_by_users: is_users && is_ownerless && self.is_readable(),

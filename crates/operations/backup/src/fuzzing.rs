@@ -126,6 +126,6 @@ pub fn listing(text: &str) {
         archive.accepting_loss(&coverage),
     );
     for line in text.lines() {
-        let _ = (Time::parse(line, now), Retention::parse(line), crate::Schedule::parse(line));
+        let _ = (Time::parse(line), Retention::parse(line), crate::Schedule::parse(line));
     }
 }

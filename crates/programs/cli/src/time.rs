@@ -1,18 +1,22 @@
-//! Times as people type them. `jiff` reads periods, and `parse_datetime` the dates of GNU's `date`.
+//! Times as people type them: how commands echo them, and which they refuse. [`spelling`] reads them.
+
+mod spelling;
+
+use std::collections::BTreeSet;
 
 use backup::Time;
 use jiff::{
-    Span, Timestamp, ZonedDateTime,
+    Timestamp, ZonedDateTime,
     tz::{Offset, TimeZone},
 };
 
+use self::spelling::TypedTime;
 use crate::{
     context::Context,
     fail::{Done, Failed},
     flag, output,
 };
 
-const TEXT_BYTES_MAX: usize = 100;
 /// As in "1 hour 30 minutes ago".
 const WORDS_MAX: usize = 5;
 
@@ -84,32 +88,18 @@ pub(crate) fn exact(time: Time) -> String {
 /// The times that a text can mean, in ascending order. A date with a year is read as UTC, but `date` prints it in the local
 /// zone. And when clocks go back, a local time occurs twice.
 fn meanings(text: &str, now: Time, zone: &TimeZone) -> Vec<Time> {
-    let text = text.trim();
-    // A text has no zone if its reading depends on the reader's.
-    let readings = [0, 1].map(|seconds| {
-        let fixed = TimeZone::fixed(Offset::from_seconds(seconds).ok()?);
-        date_in(text, in_zone(now, &fixed)?, &fixed)
-    });
-    let is_period =
-        text.bytes().all(|byte| byte.is_ascii_digit()) || text.parse::<Span>().is_ok() && !text.contains(':');
-    let ([Some(in_utc), Some(beside)], false) = (readings, is_period) else { return Vec::new() };
-    if in_utc == beside {
-        return Vec::new();
-    }
-    let to_time = |moment: Timestamp| moment.as_millisecond().try_into().ok().map(Time);
-    let (read, clock) = if has_year(text) {
-        (to_time(in_utc), Some(TimeZone::UTC.to_datetime(in_utc)))
-    } else {
-        let read = parse(text, now, zone).ok();
-        (read, read.and_then(|time| in_zone(time, zone)).map(|local| local.datetime()))
+    let (clock, in_utc) = match in_zone(now, zone).and_then(|here| spelling::read(text, &here)) {
+        Some(TypedTime::Local(clock)) => (clock, None),
+        Some(TypedTime::WithYear(clock, None)) => (clock, TimeZone::UTC.to_timestamp(clock).ok()),
+        _ => return Vec::new(),
     };
-    let local = clock.into_iter().flat_map(|clock| {
-        let ambiguous = zone.to_ambiguous_timestamp(clock);
-        [ambiguous.earlier(), ambiguous.later()]
-    });
-    let all: std::collections::BTreeSet<Time> =
-        local.filter_map(|moment| to_time(moment.ok()?)).chain(read).collect();
-    all.into_iter().collect()
+    let local = zone.to_ambiguous_timestamp(clock);
+    let all = [in_utc, local.earlier().ok(), local.later().ok()];
+    BTreeSet::from_iter(all.into_iter().flatten().filter_map(to_time)).into_iter().collect()
+}
+
+fn to_time(moment: Timestamp) -> Option<Time> {
+    moment.as_millisecond().try_into().ok().map(Time)
 }
 
 fn in_zone(time: Time, zone: &TimeZone) -> Option<ZonedDateTime> {
@@ -126,66 +116,18 @@ fn echo(time: Time, zone: &TimeZone) -> String {
 
 /// The error continues "is not a time".
 fn parse(text: &str, now: Time, zone: &TimeZone) -> Result<Time, String> {
-    let text = text.trim();
-    // The spellings of 1.0 come first. In them, a date without a zone is in UTC.
-    if let Ok(time) = Time::parse(text, now) {
-        return Ok(time);
+    let typed = in_zone(now, zone).and_then(|here| spelling::read(text, &here)).ok_or("")?;
+    let moment = match typed {
+        TypedTime::Exact(moment) => Ok(moment),
+        TypedTime::Local(clock) => zone.to_timestamp(clock),
+        TypedTime::WithYear(clock, offset) => offset.unwrap_or(Offset::UTC).to_timestamp(clock),
+    };
+    let time = moment.ok().and_then(to_time).ok_or("")?;
+    // A full date may come from a machine whose clock is ahead.
+    if time > now && !matches!(typed, TypedTime::WithYear(..)) {
+        return Err(format!(" in the past: it is {}", echo(time, zone)));
     }
-    // As in journalctl, a day alone is its beginning. To GNU it is the present time on that day.
-    let text = match text.to_lowercase().as_str() {
-        day @ ("today" | "yesterday") => format!("{day} 00:00"),
-        lower if let Some(("a" | "an", rest)) = lower.split_once(' ') => format!("1 {rest}"),
-        _ => text.to_owned(),
-    };
-    let text = text.as_str();
-    let here = in_zone(now, zone).filter(|_| text.len() <= TEXT_BYTES_MAX).ok_or("")?;
-    let moment = if text.bytes().all(|byte| byte.is_ascii_digit()) {
-        // A shorter number is more likely a revision, a year or an hour.
-        text.parse()
-            .ok()
-            .filter(|_| text.len() == 10)
-            .and_then(|seconds| Timestamp::from_second(seconds).ok())
-    } else if let Some(span) = text.parse::<Span>().ok().filter(|_| !text.contains([':', '+'])) {
-        here.checked_sub(span.abs()).ok().map(|then| then.timestamp())
-    } else {
-        date(text, here)
-    };
-    let time = Time(moment.and_then(|moment| moment.as_millisecond().try_into().ok()).ok_or("")?);
-    if time > now { Err(format!(" in the past: it is {}", echo(time, zone))) } else { Ok(time) }
-}
-
-fn date(text: &str, here: ZonedDateTime) -> Option<Timestamp> {
-    // Without a zone, a date with a year is in UTC, however it is spelled.
-    let zone = if has_year(text) { TimeZone::UTC } else { here.time_zone().clone() };
-    date_in(text, here, &zone)
-}
-
-fn has_year(text: &str) -> bool {
-    let is_year = |word: &str| {
-        word.get(..4).is_some_and(|year| year.bytes().all(|byte| byte.is_ascii_digit()) && year >= "1970")
-            && (word.len() == 4 || word[4..].starts_with('-'))
-    };
-    text.split([' ', ',']).any(is_year) && !text.ends_with("ago")
-}
-
-/// A date that names no zone is in `zone`.
-fn date_in(text: &str, here: ZonedDateTime, zone: &TimeZone) -> Option<Timestamp> {
-    let (own_zone, offset) = (here.strftime("%Z").to_string(), here.strftime("%z").to_string());
-    let mut words = Vec::new();
-    for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
-        // To GNU, a single letter is a military zone: `2x` would be two o'clock somewhere.
-        let letters = word.trim_start_matches(|c: char| c.is_ascii_digit() || ".:+-".contains(c));
-        if letters.len() == 1 && letters != "Z" {
-            return None;
-        }
-        // Abbreviations such as CST and IST stand for several zones. `date` has printed the user's own.
-        words.push(if word == own_zone && !["UTC", "GMT"].contains(&word) { offset.as_str() } else { word });
-    }
-    let text = Some(words.join(" ")).filter(|text| {
-        *text != offset && text.contains(char::is_alphanumeric) && !text.contains(['/', '('])
-    })?;
-    let here = here.timestamp().to_zoned_datetime(zone.clone());
-    Some(parse_datetime::parse_datetime_at_date(here, text).ok()?.into_zoned()?.timestamp())
+    Ok(time)
 }
 
 #[cfg(test)]
@@ -193,7 +135,7 @@ mod tests {
     use super::*;
 
     fn at_noon_in(zone: &str, text: &str) -> Result<String, String> {
-        let now = Time::parse("2027-01-03T12:00:00Z", Time(0)).unwrap();
+        let now = Time::parse("2027-01-03T12:00:00Z").unwrap();
         parse(text, now, &TimeZone::posix(zone).unwrap()).map(|time| time.to_string())
     }
 
@@ -255,6 +197,22 @@ mod tests {
             ("3 Jan 09:48", "2027-01-03T08:48:00Z"),
             ("09:48 CET", "2027-01-03T08:48:00Z"),
             ("Sun Oct 25 02:30:00 CET 2026", "2026-10-25T01:30:00Z"),
+            ("Sun Oct 25 02:30:00 CEST 2026", "2026-10-25T00:30:00Z"),
+            ("Sun Jan 3 10:48:00 2027 +0100", "2027-01-03T09:48:00Z"),
+            ("Sun 03 Jan 2027 10:48:00 AM CET", "2027-01-03T09:48:00Z"),
+            ("Sun, 03 Jan 2027 09:48:00 GMT", "2027-01-03T09:48:00Z"),
+            ("January 3, 2027 9:48", "2027-01-03T09:48:00Z"),
+            ("2027-01-03 04:48:00.5 -0500", "2027-01-03T09:48:00Z"),
+            ("2027-01-03 10:48:00 +0100 CET", "2027-01-03T09:48:00Z"),
+            ("2027-01-03T10:48+01", "2027-01-03T09:48:00Z"),
+            ("2027-01-03T09:48:00.123456789Z", "2027-01-03T09:48:00Z"),
+            ("2027-01-03T12:00:05Z", "2027-01-03T12:00:05Z"),
+            (" 2027-01-03 ", "2027-01-03T00:00:00Z"),
+            ("2 Jan 14:00", "2027-01-02T13:00:00Z"),
+            ("Jan 2", "2027-01-01T23:00:00Z"),
+            ("yesterday 2pm", "2027-01-02T13:00:00Z"),
+            ("yesterday 14:00 UTC", "2027-01-02T14:00:00Z"),
+            ("100 days ago", "2026-09-25T12:00:00Z"),
         ];
         let read = cases.map(|(text, time)| (text, time, at_noon_in(BERLIN, text)));
         let wrong: Vec<_> = read.iter().filter(|(_, time, read)| read.as_deref() != Ok(time)).collect();
@@ -279,6 +237,16 @@ mod tests {
             "soon",
             "é ago",
             "2001-02-29",
+            "2001-01-01T25:00",
+            "2026-10-26-14:00",
+            "26-10-26",
+            "3 Jan 14",
+            "Mon Jan 3 09:48:00 2027",
+            "09:48 IST",
+            "2027-01-03 09:48 UTC CET",
+            "2M",
+            "@-1",
+            "today 3 Jan",
             "1969-01-01",
             "99999999999 years ago",
         ] {
@@ -288,7 +256,7 @@ mod tests {
 
     #[test]
     fn a_date_without_a_zone_can_mean_two_times() {
-        let now = Time::parse("2026-10-26T12:00:00Z", Time(0)).unwrap();
+        let now = Time::parse("2026-10-26T12:00:00Z").unwrap();
         let all = |zone, text| {
             Vec::from_iter(meanings(text, now, &TimeZone::posix(zone).unwrap()).into_iter().map(exact))
         };

@@ -153,7 +153,7 @@ fn answer(body: &Bytes) -> io::Result<SystemTime> {
 
 /// Parses a time such as `2006-01-02T15:04:05.999999999+07:00`.
 fn moment(text: &str) -> Option<SystemTime> {
-    chrono::DateTime::parse_from_rfc3339(text).ok().map(SystemTime::from).filter(|time| *time >= UNIX_EPOCH)
+    SystemTime::try_from(text.parse::<jiff::Timestamp>().ok()?).ok().filter(|time| *time >= UNIX_EPOCH)
 }
 
 #[cfg(test)]

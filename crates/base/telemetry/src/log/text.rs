@@ -1,18 +1,17 @@
 //! Times, durations and sizes in the format of etcd's log.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use chrono::{DateTime, SecondsFormat};
 pub use golang::duration::format_length as duration;
+use jiff::civil::datetime;
 
 /// The last second of the year 9999.
-const SECONDS_MAX: u64 = 253_402_300_799;
+const SINCE_MAX: Duration = Duration::from_secs(253_402_300_799);
 
 /// Formats a time as `2006-01-02T15:04:05.000000Z` in UTC.
 pub fn timestamp(time: SystemTime) -> String {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let time = DateTime::from_timestamp(since.as_secs().min(SECONDS_MAX).cast_signed(), since.subsec_nanos());
-    time.expect("the year is below 10,000").to_rfc3339_opts(SecondsFormat::Micros, true)
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default().min(SINCE_MAX);
+    format!("{:.6}Z", datetime(1970, 1, 1, 0, 0, 0, 0).saturating_add(since))
 }
 
 /// Formats a size with decimal units: `37 kB`, `2.1 GB`.
@@ -29,8 +28,6 @@ pub fn size(bytes: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]

@@ -1,6 +1,6 @@
 //! Splits a certificate into its fields (RFC 5280, 4.1).
 
-use chrono::NaiveDate;
+use jiff::civil::{DateTime, datetime};
 
 use super::{
     BOOLEAN, EXTENSIONS, GENERALIZED_TIME, INTEGER, OCTET_STRING, OID, SEQUENCE, UTC_TIME, VERSION, element,
@@ -95,15 +95,16 @@ fn seconds(bytes: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(text).ok()?;
     let (year, rest) = match tag {
         UTC_TIME => {
-            let year: i32 = text.get(..2)?.parse().ok()?;
+            let year: i16 = text.get(..2)?.parse().ok()?;
             (if year < 50 { 2000 + year } else { 1900 + year }, text.get(2..)?)
         }
         GENERALIZED_TIME => (text.get(..4)?.parse().ok()?, text.get(4..)?),
         _ => return None,
     };
-    let part = |at: usize| rest.get(at..at + 2)?.parse::<u32>().ok();
-    let date = NaiveDate::from_ymd_opt(year, part(0)?, part(2)?)?;
-    Some(date.and_hms_opt(part(4)?, part(6)?, part(8)?)?.and_utc().timestamp())
+    let part = |at: usize| rest.get(at..at + 2)?.parse::<i8>().ok();
+    let time = DateTime::new(year, part(0)?, part(2)?, part(4)?, part(6)?, part(8)?, 0).ok()?;
+    // The library's timestamps end before 9999-12-31, which is the date of a certificate that never expires.
+    Some(time.duration_since(datetime(1970, 1, 1, 0, 0, 0, 0)).as_secs())
 }
 
 #[cfg(test)]
@@ -117,6 +118,7 @@ mod tests {
         assert_eq!(parse(UTC_TIME, "691231235959Z"), Some(-1));
         assert_eq!(parse(UTC_TIME, "261221023300Z"), Some(1_797_820_380));
         assert_eq!(parse(GENERALIZED_TIME, "20240229235959Z"), Some(1_709_251_199));
+        assert_eq!(parse(GENERALIZED_TIME, "99991231235959Z"), Some(253_402_300_799));
         assert_eq!(parse(GENERALIZED_TIME, "2024"), None);
         assert_eq!(parse(UTC_TIME, "äöü"), None);
     }

@@ -299,7 +299,7 @@ impl Objects {
         let list: Uploads = quick_xml::de::from_reader(&*list).map_err(io::Error::other)?;
         let now = crate::clock();
         for Upload { key, id, begun } in list.uploads {
-            let is_old = Time::parse(&begun, now).is_ok_and(|begun| now.since(begun) > UNFINISHED);
+            let is_old = Time::parse(&begun).is_some_and(|begun| now.since(begun) > UNFINISHED);
             // Skips uploads of other programs, which may take longer.
             if let Some(name) = self.name(&key).filter(|_| is_old) {
                 self.service

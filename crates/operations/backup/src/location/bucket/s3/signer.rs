@@ -136,7 +136,7 @@ mod tests {
         let date = signed["x-amz-date"].to_str().unwrap();
         let text =
             format!("{}-{}-{}:{}:{}", &date[..4], &date[4..6], &date[6..11], &date[11..13], &date[13..]);
-        let time = Time::parse(&text, crate::clock()).unwrap();
+        let time = Time::parse(&text).unwrap();
         redate(&mut request, &key, "r", time).unwrap();
         assert_eq!(request.headers(), &signed);
         redate(&mut request, &key, "r", Time(time.0 + 1000)).unwrap();
