@@ -192,6 +192,7 @@ func (u *undoing) startOnTerminal(args ...string) (*undone, *terminal) {
 	defer slave.Close()
 	d := u.command(args...)
 	d.cmd.Stdin, d.cmd.Stderr = slave, slave
+	d.cmd.Env = append(d.cmd.Env, "TERM=xterm")
 	u.must(nil, d.cmd.Start())
 	return d, &terminal{File: master}
 }

@@ -2,12 +2,12 @@
 //! progress.
 
 use std::{
-    io::{self, IsTerminal, Write},
     sync::Mutex,
     time::{Duration, Instant},
 };
 
 use backup::Event;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use os::IgnorePoison;
 
 use super::bytes;
@@ -15,8 +15,6 @@ use crate::output::{self, size};
 
 /// Time after which the same problem is printed again.
 const AGAIN: Duration = Duration::from_secs(60);
-/// Minimum time between two updates of the progress.
-const STEP: Duration = Duration::from_millis(100);
 
 /// Prints events, see the module.
 pub(super) struct ProgressPrinter {
@@ -27,7 +25,8 @@ pub(super) struct ProgressPrinter {
 #[derive(Default)]
 struct Last {
     trouble: Option<(String, Instant)>,
-    drawn: Option<Instant>,
+    /// Dropping it removes its line.
+    bar: Option<ProgressBar>,
 }
 
 /// Formats a duration, such as `850 ms`, `12.3 s` or `4 min 5 s`.
@@ -41,7 +40,7 @@ pub(in crate::commands) fn span(time: Duration) -> String {
 
 impl ProgressPrinter {
     pub(super) fn new() -> ProgressPrinter {
-        ProgressPrinter { is_terminal: io::stderr().is_terminal(), last: Mutex::default() }
+        ProgressPrinter { is_terminal: !ProgressDrawTarget::stderr().is_hidden(), last: Mutex::default() }
     }
 
     /// Prints a permanent line.
@@ -52,18 +51,15 @@ impl ProgressPrinter {
 
     /// Updates the progress. Has no effect without a terminal.
     pub(super) fn draw(&self, text: &str) {
+        let style = || ProgressStyle::with_template("{msg}").expect("the template is valid");
         let mut last = self.last.lock().ignore_poison();
-        if self.is_terminal && last.drawn.is_none_or(|drawn| drawn.elapsed() >= STEP) {
-            last.drawn = Some(Instant::now());
-            let _ = write!(io::stderr(), "\r\x1b[K{text}");
-        }
+        last.bar
+            .get_or_insert_with(|| ProgressBar::no_length().with_style(style()))
+            .set_message(text.to_owned());
     }
 
     pub(super) fn wipe(&self) {
-        let mut last = self.last.lock().ignore_poison();
-        if last.drawn.take().is_some() {
-            let _ = write!(io::stderr(), "\r\x1b[K");
-        }
+        self.last.lock().ignore_poison().bar = None;
     }
 
     pub(super) fn hear(&self, event: &Event) {
