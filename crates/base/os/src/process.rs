@@ -91,6 +91,21 @@ impl Stat {
     }
 }
 
+/// Runs `work`, and discards a SIGINT that it raises for itself. A SIGINT from outside has its usual effect.
+///
+/// # Errors
+/// Those of `work`, or if the signal cannot be blocked.
+pub fn discarding_raised_interrupt<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    use nix::sys::signal::{SigSet, Signal};
+    // `raise` signals its own thread, and what is pending there ends with the thread.
+    let blocked = || {
+        SigSet::from(Signal::SIGINT).thread_block()?;
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(blocked).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
