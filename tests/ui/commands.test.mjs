@@ -170,7 +170,7 @@ test('OpenSSL and NSS import the PKCS#12 file of a user, only with its password'
   await run('cert', 'init');
   await mkdir(join(folder, 'nss'));
   assert.equal((await tool('certutil', '-N', '-d', 'sql:nss', '--empty-password')).code, 0, 'certutil is in the package libnss3-tools');
-  for (const [name, listed] of [['ann', 'ann'], ['zoë.🔑', 'zoë.?']]) {
+  for (const [name, listed] of [['ann', 'CN=ann'], ['zoë.🔑', 'zoë.?']]) {
     const { pkcs12: path, pkcs12_password: password } = JSON.parse((await run('cert', 'user', name, '--pkcs12', '-o', 'json')).stdout);
     assert.equal((await stat(join(folder, path))).mode & 0o777, 0o600);
     assert.ok(!(await readFile(join(folder, path))).includes(Buffer.from(createPrivateKey(await read(`${name}.key`)).export({ format: 'jwk' }).d, 'base64url')));
