@@ -16,6 +16,7 @@ mod layout;
 mod parts;
 mod paths;
 pub(crate) mod release;
+#[cfg(feature = "rpm")]
 mod rpm;
 mod symbols;
 #[cfg(test)]
@@ -126,6 +127,9 @@ pub(crate) struct Release {
 
 /// Creates all files, and prints their names and sizes.
 pub(crate) fn run(options: Options) -> Result<bool> {
+    if !cfg!(feature = "rpm") {
+        bail!("this build cannot make RPMs: start it as cargo xtask dist");
+    }
     let root = crate::root()?;
     let host = Arch::of_host()?;
     let mut binaries = options.given_binaries()?;
@@ -197,6 +201,7 @@ fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {
         written.extend([
             (format!("mainstay-{version}-linux-{arch}.tar.gz"), archive::tarball(release, files)?),
             (format!("mainstay_{version}_{arch}.deb"), deb::mainstay(release, files)?),
+            #[cfg(feature = "rpm")]
             rpm::mainstay(release, files)?,
             (format!("mainstay-{version}-linux-{arch}.image.tar"), image.archive(release)?),
         ]);
@@ -208,6 +213,7 @@ fn make(release: &Release, all: &[Files], out: &Path) -> Result<Vec<PathBuf>> {
     let arches: Vec<Arch> = all.iter().map(|files| files.arch).collect();
     written.extend([
         (format!("mainstay-etcd_{version}_all.deb"), deb::etcd(release)?),
+        #[cfg(feature = "rpm")]
         rpm::etcd(release)?,
         ("compose.yaml".to_owned(), release.fill("packaging/compose.yaml")?.into_bytes()),
         (chart::file_name(version), chart::package(release)?),

@@ -54,6 +54,7 @@ impl Arch {
     }
 
     /// The name in RPMs.
+    #[cfg(feature = "rpm")]
     pub(crate) fn machine(self) -> &'static str {
         match self {
             Arch::Amd64 => "x86_64",

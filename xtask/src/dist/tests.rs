@@ -272,8 +272,10 @@ fn each_architecture_has_its_files_and_they_are_equal_each_time() {
     let (old, added): (Vec<_>, Vec<_>) = both.keys().partition(|name| one.contains_key(*name));
     let of_amd64 =
         ["mainstay-V-linux-amd64.image.tar", "mainstay-V-linux-amd64.tar.gz", "mainstay_V_amd64.deb"];
-    assert!(old.len() == 12 && of_amd64.iter().all(|name| one[*name] == both[*name]), "{old:?}");
+    let count = if cfg!(feature = "rpm") { 12 } else { 10 };
+    assert!(old.len() == count && of_amd64.iter().all(|name| one[*name] == both[*name]), "{old:?}");
     let of_arm64 = [
+        #[cfg(feature = "rpm")]
         "mainstay-V-1.aarch64.rpm",
         "mainstay-V-linux-arm64.envtest.tgz",
         "mainstay-V-linux-arm64.image.tar",
