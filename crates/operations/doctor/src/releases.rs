@@ -19,12 +19,13 @@ pub fn release_of(page: &Metrics, id: u64) -> Option<&str> {
         return Some(release);
     }
     let compiler = page.label("etcd_server_go_version", "server_go_version")?;
-    compiler.starts_with("go").then_some(ETCD)
+    // Only that release of Mainstay does not name itself.
+    Some(if compiler.starts_with("go") { ETCD } else { "0.1" })
 }
 
 /// Whether commands no longer understand all that a member of this release reports.
 pub fn is_outdated(release: &str) -> bool {
-    ["1.0.", "1.1."].iter().any(|series| release.starts_with(series))
+    ["0.", "1.0.", "1.1."].iter().any(|series| release.starts_with(series))
 }
 
 /// A member that runs Mainstay.
@@ -75,7 +76,11 @@ mod tests {
         let own = "mainstay_build_info{release=\"1.2.3\"} 1\n";
         let release = |lines: &[&str], id| release_of(&Metrics::read(&lines.concat()), id).map(str::to_owned);
         assert_eq!(release(&[id, first, own], 0xab).as_deref(), Some("1.2.3"));
-        assert_eq!(release(&[id, first], 0xab), None);
+        assert!(is_outdated(&release(&[id, first], 0xab).unwrap()));
+        assert_eq!(
+            ["1.0.0", "1.1.0", "1.2.0", "1.10.0", ETCD].map(is_outdated),
+            [true, true, false, false, false]
+        );
         assert_eq!(release(&[id, etcd], 0xab).as_deref(), Some("etcd"));
         assert_eq!(release(&[id, first, own], 0xac), None);
         assert_eq!(release(&[id], 0xab), None);
