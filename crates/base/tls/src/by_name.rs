@@ -14,7 +14,7 @@ use crate::{
 
 /// A certificate for some host names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub struct NamedCertificate {
     /// The certificate chain in PEM.
     pub cert: PathBuf,

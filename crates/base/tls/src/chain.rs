@@ -315,7 +315,7 @@ impl SignatureVerificationAlgorithm for OfOriginal<'_> {
 }
 
 /// The reason why a certificate can never be used, regardless of its issuer; usually `None`.
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub fn unusable(certificate: &[u8]) -> Option<String> {
     let certificate = Certificate::parse(certificate)?;
     if certificate.is_version_1 {

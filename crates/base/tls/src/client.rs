@@ -118,7 +118,7 @@ pub fn certificate(
 }
 
 /// Accepts all certificates. Only used on explicit request.
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub fn trust_everybody(provider: Arc<CryptoProvider>) -> Arc<dyn ServerCertVerifier> {
     Arc::new(TrustAll(provider))
 }

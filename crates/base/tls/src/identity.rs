@@ -51,7 +51,7 @@ pub fn identity(certificate: &Path, key: &Path) -> Result<CertifiedKey, Identity
 
 /// A certificate and its key, which are read for each handshake, because they may be replaced at any time.
 #[derive(Debug)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub struct Shown {
     certificate: PathBuf,
     key: PathBuf,

@@ -3,18 +3,15 @@
 //! [`ClientTls`] creates a configuration of `rustls` that trusts the servers that etcd's clients trust.
 //! [`certificates`], [`key`] and [`identity()`] read files, and [`explain`] says why a handshake has failed.
 //!
-//! The feature `internal` is for Mainstay's own crates: the settings of listeners, the verifier, and a reader of DER.
-//! Without the feature these items still work, but are deprecated and left out of the documentation.
+//! What the documentation leaves out is for Mainstay's own crates: the settings of listeners, the verifier, and a reader of DER.
 
 // Other crates handle sockets and handshakes (`serve`, `client`, `peer`).
-
-#![cfg_attr(not(feature = "internal"), allow(deprecated))]
 
 mod by_name;
 mod chain;
 mod client;
 mod curve;
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub mod der;
 #[doc(hidden)]
 pub mod distrust;

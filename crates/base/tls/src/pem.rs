@@ -16,7 +16,7 @@ use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyD
 use crate::der;
 
 /// Minimum length of RSA keys, in bits.
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub const RSA_BITS_MIN: usize = 2048;
 
 /// The reason why a file is unusable.
@@ -179,7 +179,7 @@ pub(crate) fn short_rsa(bits: usize) -> String {
 ///
 /// # Errors
 /// If the file has no revocation list, the error describes what it has instead.
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, FileError> {
     read(path, revocations_in)
 }

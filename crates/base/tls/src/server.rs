@@ -25,7 +25,7 @@ use crate::{
 /// The TLS settings of a listener. Files are read again when they change. The field comments name the flags
 /// for client listeners; [`TlsSetting`] has all flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub struct ServerTls {
     /// `--cert-file`: the certificate chain in PEM.
     pub cert: PathBuf,
@@ -56,7 +56,7 @@ pub struct ServerTls {
 
 /// Further settings of a server that verifies certificates for each request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub struct Extras {
     /// The authorities of proxies. Proxy certificates are verified separately from user certificates.
     pub proxy_ca: Option<PathBuf>,
@@ -66,7 +66,7 @@ pub struct Extras {
 
 /// The result of [`ServerTls::deferred`].
 #[derive(Clone, Debug)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub struct DeferredTls {
     /// For handshakes.
     pub config: Arc<ServerConfig>,
@@ -90,7 +90,7 @@ pub struct Loaded {
 
 /// The supported versions of TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub enum TlsVersion {
     /// `TLS1.2`
     Tls12,
@@ -100,7 +100,7 @@ pub enum TlsVersion {
 
 /// The kind of clients that a listener is for. Each has its own flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub enum TlsSide {
     /// Clients.
     Client,
@@ -120,7 +120,7 @@ impl TlsSide {
 
 /// A TLS setting, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub enum TlsSetting {
     /// The server's certificate.
     Cert,
@@ -169,7 +169,7 @@ impl TlsSetting {
 
 /// The reason why TLS cannot be configured.
 #[derive(Debug, thiserror::Error)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub enum TlsError {
     /// A file is invalid.
     #[error("{1}")]

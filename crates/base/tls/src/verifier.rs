@@ -22,7 +22,7 @@ use crate::{
 
 /// The reason why certificates cannot be verified.
 #[derive(Debug, thiserror::Error)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub enum VerifierError {
     /// A trusted certificate is invalid.
     #[error("{0}")]
@@ -34,7 +34,7 @@ pub enum VerifierError {
 
 /// Requires a certificate that chains to a trusted CA.
 #[derive(Debug)]
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub struct Verifier {
     trust: Trust,
     /// The CA names that are sent to clients, so that a client with several certificates can choose.
@@ -291,7 +291,7 @@ impl ClientCertVerifier for Deferred {
 }
 
 /// Whether a handshake has failed because the certificate has none of the allowed names.
-#[cfg_attr(not(feature = "internal"), doc(hidden), deprecated = "meant for Mainstay's own crates")]
+#[doc(hidden)]
 pub fn has_wrong_name(error: &io::Error) -> bool {
     matches!(inner(error), Some(Error::InvalidCertificate(CertificateError::NotValidForName)))
 }

@@ -6,7 +6,6 @@ use http::{HeaderMap, StatusCode};
 
 use crate::Reason;
 
-// The released API of `Error` and `Relay` exposes these types. Nothing else here depends on `tonic`.
 pub use tonic::{Code, Status};
 
 /// Why a call failed.

@@ -322,9 +322,8 @@ impl Context {
 
     /// One look at the cluster.
     pub(crate) async fn survey(&self) -> Done<Survey> {
-        let http =
-            [flag::METRICS, flag::HTTP_ENDPOINTS].map(|flag| self.flags.optional(flag).unwrap_or_default());
-        Ok(Survey::take(&self.settings()?, &http.join(",")).await?)
+        let http = self.flags.optional(flag::HTTP_ENDPOINTS).unwrap_or_default();
+        Ok(Survey::take(&self.settings()?, http).await?)
     }
 
     /// See [`survey::pages::first`].

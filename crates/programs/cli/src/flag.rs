@@ -81,7 +81,6 @@ pub(crate) const LISTEN: Text = Text("listen");
 /// For `mainstay demo`.
 pub const LOAD: Int = Int("load");
 pub(crate) const LOG: Text = Text("log");
-pub(crate) const METRICS: Text = Text("metrics");
 pub(crate) const NAME: Text = Text("name");
 pub(crate) const NAMESPACE: Text = Text("namespace");
 pub(crate) const NO_BACKUP: Bool = Bool("no-backup");

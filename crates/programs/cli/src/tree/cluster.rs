@@ -199,16 +199,13 @@ pub(super) static COMPACT: Command<Run> = Command {
     ..Command::NEW
 };
 
-const METRICS: Flag =
-    flag::METRICS.help("comma-separated URLs of metrics pages; by default those of the endpoints").hidden();
-
 pub(super) static DOCTOR: Command<Run> = Command {
     name: "doctor",
     short: "Find problems of the cluster and say what to do about them",
     long: "Find problems of the cluster and say what to do about them. It only reads, from the API and the metrics pages, and \
            works with any etcd. The exit code is 3 when there is a failure.",
     group: CLUSTER,
-    flags: &[METRICS, HTTP_ENDPOINTS],
+    flags: &[HTTP_ENDPOINTS],
     positional: Positional::Never,
     example: "  mainstay doctor --context prod",
     action: run!(doctor::run),
@@ -239,7 +236,6 @@ pub(super) static DEBUG: Command<Run> = Command {
     group: CLUSTER,
     flags: &[
         flag::LOG.help("log file of a member; its end is included, without text that could contain keys"),
-        METRICS,
         HTTP_ENDPOINTS,
     ],
     positional: Positional::Between(0, 1),
