@@ -55,6 +55,8 @@ impl Db {
     /// # Errors
     /// As [`Db::commit`].
     pub fn force_commit(&mut self) -> Result<CommitStats, BoltError> {
+        // An older copy of the file is recognized by a page of the last commit that it lacks, so there must be one.
+        self.top.touch(&self.current, b"", self.current.meta().root)?;
         self.changed = true;
         self.commit()
     }
@@ -145,10 +147,12 @@ impl Db {
                 None => sums.extend((run.start..).zip(bytes.chunks_exact(self.store.page_size).map(sum_of))),
             }
         }
+        self.space.fresh_runs().for_each(|run| side.touch(run.start, run.len));
         sums.iter().for_each(|(page, sum)| table.set(*page, *sum));
         let nonce = side.nonce(meta, sums.into_iter());
-        side.begin(CommitId { txid: meta.txid, nonce }, table)?;
-        Ok(Some(side.stamp(nonce)))
+        side.begin(CommitId { txid: meta.txid, nonce }, table, &self.space)?;
+        let unused = self.space.digest(meta.high_water);
+        Ok(Some(Stamp { store_id: side.store_id(), nonce, unused, note: self.note }))
     }
 
     /// `pages` are in the order of their positions. Neighbours are written together.

@@ -13,6 +13,7 @@ use types::Write;
 use crate::{
     error::BoltError,
     format::{BUCKET_ELEMENT_FLAG, KEY_LEN_MAX, PageId, Run, Txid, VALUE_LEN_MAX, u64_at},
+    meta::Note,
     node::Item,
     side::SideFile,
     snapshot::{Snapshot, bucket_root},
@@ -92,6 +93,10 @@ pub struct Db {
     pub(crate) current_slot: PageId,
     pub(crate) space: Space,
     pub(crate) side: Option<SideFile>,
+    /// The note of the state that was opened.
+    pub(crate) found_note: Option<Note>,
+    /// The note for the next commits.
+    pub(crate) note: Note,
     /// The root bucket, which contains the other buckets.
     pub(crate) top: Tree,
     /// Buckets that were changed since the file was opened, in the order of their first change.
@@ -152,6 +157,17 @@ impl Db {
     /// Frees the cached pages that nobody has read since the last call, down to the cache's minimum size.
     pub fn drop_unused_pages(&self) {
         self.store.cache.drop_unused();
+    }
+
+    /// The note of the state that was opened. `None` unless every page of that state has a checksum.
+    pub fn found_note(&self) -> Option<Note> {
+        self.found_note
+    }
+
+    /// Sets the note that later commits store in their meta page, if checksums are kept. A note is never inherited: a
+    /// commit of any program that has not set it erases it. So it proves who wrote the file last.
+    pub fn set_note(&mut self, note: Option<Note>) {
+        self.note = note.unwrap_or_default();
     }
 
     /// Whether the file is encrypted.

@@ -15,7 +15,8 @@
 //!   makes etcd's `key` bucket about as cheap as a log.
 //! - `settle`, `spill`, `commit`: writing. `space` tracks which pages may be reused, and `shrink` makes the
 //!   file smaller.
-//! - `sums`, `side`: a checksum for every page, in a separate file, because bbolt has none.
+//! - `sums`, `side`: a checksum for every page, in a separate file, because bbolt has none. Free pages have no
+//!   checksum, so that file also lists them.
 //! - `page_file`: the file itself, which is encrypted if the disk carries keys. `reencrypt` re-encrypts it
 //!   with a new key.
 //! - `inspect`, `inspect_pages`: tools for examining any bbolt file, including nested buckets and single
@@ -23,7 +24,7 @@
 //! - `open`, `walk`: finding the state and the free pages of any file. `check` verifies a whole file, and
 //!   `check::sweep` does so in the order of the file.
 //!
-//! Intentionally missing: bbolt's freelist page (free pages are found by walking over the trees, as in etcd),
+//! Intentionally missing: bbolt's freelist page (etcd writes none either),
 //! changes of nested buckets (they are preserved), and several writers. This crate does not know the meaning
 //! of keys.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
@@ -72,6 +73,7 @@ pub use image::Image;
 pub use inspect::{Bucket, BucketStats, Element, Elements, UnusedPages};
 pub use inspect_pages::{BranchItem, LeafItem, MetaFields, PageKind, Pages, RawPage};
 pub use leaf_sums::LeafSum;
+pub use meta::Note;
 pub use side::FILE_NAME as SUMS_FILE_NAME;
 pub use snapshot::Snapshot;
 /// A change of one key, for [`Db::apply`].

@@ -18,8 +18,14 @@ const CHECKSUM_AT: usize = 72;
 const STAMP_AT: usize = STAMP_END - 24;
 const STAMP_END: usize = 512;
 const STAMP_MAGIC: u32 = 0x5941_544D;
+/// These two need no checksum, because each is compared with the data that it describes.
+const UNUSED_AT: usize = STAMP_AT - 8;
+const NOTE_AT: usize = UNUSED_AT - size_of::<Note>();
 
-const _: () = assert!(STAMP_AT >= META_LEN && STAMP_END <= PAGE_SIZE_MIN);
+/// Bytes that a commit stores for the caller; see [`Db::set_note`](crate::Db::set_note). All zeros mean none.
+pub type Note = [u8; 24];
+
+const _: () = assert!(NOTE_AT >= META_LEN && STAMP_END <= PAGE_SIZE_MIN);
 
 /// One committed state of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,12 +43,15 @@ pub(crate) struct Meta {
     pub(crate) txid: Txid,
 }
 
-/// Links a meta page to the side file, which contains the same values.
+/// Links a meta page to the side file, which contains the same store id and nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub(crate) store_id: u64,
     /// Differs between any two commits with different content, even if their txids are equal.
     pub(crate) nonce: u64,
+    /// The digest of the unused pages, which have no checksum in the side file; 0 if it was not stored.
+    pub(crate) unused: u64,
+    pub(crate) note: Note,
 }
 
 impl Meta {
@@ -63,6 +72,8 @@ impl Meta {
         let checksum = fnv1a(&[&page[SUMMED]]);
         put_u64(&mut page, CHECKSUM_AT, checksum);
         if let Some(stamp) = stamp {
+            page[NOTE_AT..UNUSED_AT].copy_from_slice(&stamp.note);
+            put_u64(&mut page, UNUSED_AT, stamp.unused);
             put_u32(&mut page, STAMP_AT, STAMP_MAGIC);
             put_u64(&mut page, STAMP_AT + 8, stamp.store_id);
             put_u64(&mut page, STAMP_AT + 16, stamp.nonce);
@@ -130,7 +141,12 @@ pub(crate) fn stamp_of(page: &[u8]) -> Option<Stamp> {
     let good = page.len() >= STAMP_END
         && u32_at(page, STAMP_AT) == STAMP_MAGIC
         && u32_at(page, STAMP_AT + 4) == stamp_crc(page);
-    good.then(|| Stamp { store_id: u64_at(page, STAMP_AT + 8), nonce: u64_at(page, STAMP_AT + 16) })
+    good.then(|| Stamp {
+        store_id: u64_at(page, STAMP_AT + 8),
+        nonce: u64_at(page, STAMP_AT + 16),
+        unused: u64_at(page, UNUSED_AT),
+        note: std::array::from_fn(|at| page[NOTE_AT + at]),
+    })
 }
 
 fn stamp_crc(page: &[u8]) -> u32 {
@@ -140,6 +156,8 @@ fn stamp_crc(page: &[u8]) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const STAMP: Stamp = Stamp { store_id: 11, nonce: 22, unused: 33, note: [44; 24] };
 
     fn sample() -> Meta {
         Meta {
@@ -155,16 +173,15 @@ mod tests {
 
     #[test]
     fn meta_pages_round_trip_with_their_stamp() {
-        let stamp = Stamp { store_id: 11, nonce: 22 };
-        let page = sample().encode(1, Some(stamp));
+        let page = sample().encode(1, Some(STAMP));
         assert_eq!(Meta::decode(&page), Ok(sample()));
-        assert_eq!(stamp_of(&page), Some(stamp));
+        assert_eq!(stamp_of(&page), Some(STAMP));
         assert_eq!(stamp_of(&sample().encode(1, None)), None);
     }
 
     #[test]
     fn every_flipped_bit_is_noticed() {
-        let page = sample().encode(1, Some(Stamp { store_id: 11, nonce: 22 }));
+        let page = sample().encode(1, Some(STAMP));
         for bit in 0..page.len() * 8 {
             let mut bad = page.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
@@ -177,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_stamp_is_valid_for_one_meta_page_only() {
-        let ours = sample().encode(1, Some(Stamp { store_id: 11, nonce: 22 }));
+        let ours = sample().encode(1, Some(STAMP));
         let mut torn = Meta { txid: 7, ..sample() }.encode(1, None);
         torn[STAMP_AT..].copy_from_slice(&ours[STAMP_AT..]);
         assert!(Meta::decode(&torn).is_ok());

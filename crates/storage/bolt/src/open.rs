@@ -12,7 +12,7 @@ use crate::{
     format::{
         FIRST_DATA_PAGE, FREELIST_FLAG, LEAF_FLAG, PAGE_HEADER_LEN, PAGE_SIZE_MAX, PAGE_SIZE_MIN, PageHeader,
     },
-    meta::{Meta, stamp_of},
+    meta::{Meta, Note, stamp_of},
     node::Child,
     page_file::{Newest, PageFile, newest_meta},
     side::{Found, SideFile, nonce_after},
@@ -31,8 +31,9 @@ impl Db {
     /// Opens or creates the file at `path`, and locks it like bbolt. It is encrypted if `disk` carries keys.
     ///
     /// A crashed process may have left data that was not synced. It is synced first, so that the state is
-    /// durable before it is used. Free pages are found by walking over the trees. If the side file belongs to
-    /// the file, only branch pages (and leaves next to gaps) are read; otherwise every page.
+    /// durable before it is used. The free pages are those without a checksum in the side file. If the meta page
+    /// does not confirm that, they are found by walking over the trees: over branch pages (and leaves next to gaps) if
+    /// the side file belongs to the file, and otherwise over every page.
     ///
     /// # Errors
     /// `Locked`, `Io`, `Keys`; `Invalid` when it is not a bbolt file; `Corrupt` or `Damaged` when a page is invalid,
@@ -78,7 +79,13 @@ impl Db {
         let depth = if matches!(found, Found::Ours { plain: true }) { Depth::Branches } else { Depth::All };
         let mut space = Space::default();
         let mut side = side;
-        if !options.read_only {
+        let mut found_note = None;
+        if let (false, Found::Ours { plain }) = (options.read_only, found)
+            && let Some((listed, note)) = listed_space(&store, &newest)
+        {
+            (space, store.plain) = (listed, plain);
+            found_note = (note != Note::default()).then_some(note);
+        } else if !options.read_only {
             let usage = match layout.filter(|layout| layout.meta == newest.meta && store.sums.is_none()) {
                 Some(layout) => layout.usage,
                 None => usage(&store, &newest.meta, depth)?,
@@ -87,6 +94,8 @@ impl Db {
             store.plain = usage.plain;
             if let Some(side) = &mut side {
                 side.set_plain(usage.plain);
+                // So that the next opening need not walk.
+                side.touch(0, newest.meta.high_water);
             }
         }
         let foreign_freelist = freelist_run(&store, &newest.meta)?;
@@ -99,6 +108,8 @@ impl Db {
             store,
             space,
             side,
+            found_note,
+            note: Note::default(),
             top,
             buckets: Vec::new(),
             last_bucket: 0,
@@ -112,6 +123,14 @@ impl Db {
             read_only: options.read_only,
         })
     }
+}
+
+/// The free pages according to the side file, and the state's note, if the meta page confirms these pages. All used
+/// pages have a checksum then.
+fn listed_space(store: &Store, newest: &Newest) -> Option<(Space, Note)> {
+    let (stamp, high_water) = (newest.stamp?, newest.meta.high_water);
+    let space = Space::new(store.sums.as_ref()?.unknown_runs(high_water), high_water);
+    (space.digest(high_water) == stamp.unused).then_some((space, stamp.note))
 }
 
 fn open_locked(disk: &dyn Disk, path: &Path, options: &Options) -> Result<Arc<dyn File>, BoltError> {

@@ -16,6 +16,7 @@ use crate::{
     format::{PageId, Txid, fnv1a, put_u32, put_u64, u32_at, u64_at},
     meta::{Meta, Stamp},
     page_file::PageFile,
+    space::Space,
     sums::{PAGES_PER_BLOCK, SumTable, block_count, locate},
 };
 
@@ -74,6 +75,7 @@ pub(crate) struct SideFile {
 }
 
 /// The result of comparing the side file with a database file.
+#[derive(Clone, Copy)]
 pub(crate) enum Found {
     /// The side file belongs to the current state, and the table is complete. `plain` has the meaning of
     /// [`FLAG_PLAIN`].
@@ -261,9 +263,9 @@ impl SideFile {
         self.blocks.iter().any(|block| block.both)
     }
 
-    /// The stamp for the meta page of commit `nonce`.
-    pub(crate) fn stamp(&self, nonce: u64) -> Stamp {
-        Stamp { store_id: self.store_id, nonce }
+    /// The identity of this side file, for stamps.
+    pub(crate) fn store_id(&self) -> u64 {
+        self.store_id
     }
 
     /// A number that two commits share only if they have the same content and the same history.
@@ -271,7 +273,7 @@ impl SideFile {
         nonce_after(self.current.nonce, self.store_id, next, sums)
     }
 
-    /// Records that the checksums of the pages `start .. start + len` have changed in the table.
+    /// Records that the pages `start .. start + len` have new checksums in the table, or have become unused.
     pub(crate) fn touch(&mut self, start: PageId, len: u64) {
         let first = locate(start).0;
         let last = locate(start + len - 1).0;
@@ -282,15 +284,20 @@ impl SideFile {
     }
 
     /// Writes and syncs the changed blocks, and a header that records the start of commit `next`. Pages of
-    /// the database may only be written after this.
-    pub(crate) fn begin(&mut self, next: CommitId, table: &SumTable) -> Result<(), BoltError> {
+    /// the database may only be written after this. Unused pages are stored without a checksum, which makes the file a
+    /// list of them. `table` keeps theirs, for older snapshots.
+    pub(crate) fn begin(&mut self, next: CommitId, table: &SumTable, space: &Space) -> Result<(), BoltError> {
         for block in 0..self.blocks.len() {
             let state = self.blocks[block];
             if !state.dirty {
                 continue;
             }
             let mut buf = vec![0; BLOCK_LEN];
-            table.for_block(block, |entry, sum| put_u32(&mut buf, BLOCK_HEAD_LEN + entry * 4, sum));
+            table.for_block(block, |entry, sum| {
+                if !space.is_unused((block * PAGES_PER_BLOCK + entry) as PageId) {
+                    put_u32(&mut buf, BLOCK_HEAD_LEN + entry * 4, sum);
+                }
+            });
             let index = block as u64 + 1;
             self.write_slot(&mut buf, index, state.next_slot, next.txid)?;
             if state.both {

@@ -3,7 +3,7 @@
 use std::{
     collections::VecDeque,
     fmt,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::Ordering},
 };
 
 use bytes::Bytes;
@@ -79,6 +79,16 @@ impl Snapshot {
     /// Number of existing snapshots of the database, for all states. A snapshot and its clones count as one.
     pub fn readers(&self) -> u64 {
         self.pinned.store.reader_count()
+    }
+
+    /// Whether a reader of any state has found damage since the file was opened.
+    pub fn has_met_damage(&self) -> bool {
+        self.pinned.store.has_met_damage.load(Ordering::Relaxed)
+    }
+
+    /// Records damage that only the caller can recognize, for [`Snapshot::has_met_damage`].
+    pub fn report_damage(&self) {
+        self.pinned.store.has_met_damage.store(true, Ordering::Relaxed);
     }
 
     /// Size of this state in bytes, including free pages (`Tx.Size` in bbolt).

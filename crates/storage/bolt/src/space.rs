@@ -180,7 +180,22 @@ impl Space {
 
     /// Number of pages freed by the current commit, or by the newest one.
     pub(crate) fn fresh_pages(&self) -> u64 {
-        self.fresh.iter().map(|freed| freed.run.len).sum()
+        self.fresh_runs().map(|run| run.len).sum()
+    }
+
+    /// The runs freed by the current commit, or by the newest one.
+    pub(crate) fn fresh_runs(&self) -> impl Iterator<Item = Run> {
+        self.fresh.iter().map(|freed| freed.run)
+    }
+
+    /// Whether the newest state does not refer to `page`.
+    pub(crate) fn is_unused(&self, page: PageId) -> bool {
+        page >= self.end || self.unused.contains(page)
+    }
+
+    /// A hash of the set of unused pages below `high_water`; never 0.
+    pub(crate) fn digest(&self, high_water: PageId) -> u64 {
+        self.unused.digest(high_water).max(1)
     }
 
     #[cfg(test)]

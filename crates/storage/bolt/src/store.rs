@@ -3,7 +3,11 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
-    sync::{Arc, Mutex, MutexGuard, mpsc::Receiver},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+        mpsc::Receiver,
+    },
 };
 
 use bytes::Bytes;
@@ -32,6 +36,8 @@ pub(crate) struct Store {
     /// Whether free pages can be found without reading leaves (see `walk`). Set while the file is opened.
     pub(crate) plain: bool,
     pub(crate) feed: FeedSlot,
+    /// Whether any reader has found damage since the file was opened.
+    pub(crate) has_met_damage: AtomicBool,
     readers: Mutex<BTreeMap<Txid, Readers>>,
 }
 
@@ -65,6 +71,7 @@ impl Store {
             sums,
             plain: false,
             feed: FeedSlot::default(),
+            has_met_damage: AtomicBool::new(false),
             readers: Mutex::default(),
         }
     }
@@ -204,16 +211,16 @@ impl Store {
         let (bytes, versions) = match read {
             Ok(read) => read,
             Err(e) if vfs::is_unreadable(&e) => {
-                return Err(BoltError::Damaged { page: run.start, what: "the disk cannot read it" });
+                return Err(self.damaged(run.start, "the disk cannot read it"));
             }
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
-                return Err(BoltError::Damaged { page: run.start, what: "the file ends before this page" });
+                return Err(self.damaged(run.start, "the file ends before this page"));
             }
             Err(e) => {
                 return Err(match Unauthentic::of(&e) {
                     Some(Unauthentic::Block(block)) => {
                         let page = block / (self.page_size / cipher::BLOCK_BYTES) as u64;
-                        BoltError::Damaged { page, what: UNAUTHENTIC }
+                        self.damaged(page, UNAUTHENTIC)
                     }
                     Some(Unauthentic::Header) | None => BoltError::io("reading the database")(e),
                 });
@@ -233,11 +240,16 @@ impl Store {
                     None => sums.verify(id, page),
                 };
                 if verdict == Verdict::Differs && !mutant::is_on(Mutant::SumsIgnored) {
-                    return Err(BoltError::Damaged { page: id, what: "checksum differs" });
+                    return Err(self.damaged(id, "checksum differs"));
                 }
             }
         }
         Ok(())
+    }
+
+    fn damaged(&self, page: PageId, what: &'static str) -> BoltError {
+        self.has_met_damage.store(true, Ordering::Relaxed);
+        BoltError::Damaged { page, what }
     }
 
     /// Records unknown checksums, after the page was found to be valid.

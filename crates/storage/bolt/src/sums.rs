@@ -11,7 +11,7 @@ use std::sync::{
 
 use os::IgnorePoison;
 
-use crate::format::PageId;
+use crate::format::{FIRST_DATA_PAGE, PageId, Run};
 
 /// Number of pages in one block of the side file.
 pub(crate) const PAGES_PER_BLOCK: usize = 1016;
@@ -101,6 +101,20 @@ impl SumTable {
         if let Some(block) = self.blocks().get(block) {
             block.iter().enumerate().for_each(|(index, sum)| each(index, sum.load(Ordering::Acquire)));
         }
+    }
+
+    /// The runs of data pages below `high_water` that have no checksum.
+    pub(crate) fn unknown_runs(&self, high_water: PageId) -> Vec<Run> {
+        let mut runs: Vec<Run> = Vec::new();
+        for (sum, page) in self.blocks().iter().flatten().zip(0..high_water).skip(FIRST_DATA_PAGE as usize) {
+            if sum.load(Ordering::Acquire) == UNKNOWN {
+                match runs.last_mut() {
+                    Some(run) if run.end() == page => run.len += 1,
+                    _ => runs.push(Run { start: page, len: 1 }),
+                }
+            }
+        }
+        runs
     }
 
     /// Sets the entries of block `block`, with the content of the side file.

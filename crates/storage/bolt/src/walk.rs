@@ -1,4 +1,5 @@
-//! Finds the free pages: those that no tree refers to. Neither etcd nor Mainstay writes a freelist.
+//! Finds the free pages: those that no tree refers to. Neither etcd nor Mainstay writes a freelist, so this is
+//! needed unless the side file lists them.
 
 use std::collections::VecDeque;
 

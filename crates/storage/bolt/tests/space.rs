@@ -269,3 +269,53 @@ fn handles_can_go_to_other_threads() {
     is_send::<bolt::Cursor>();
     is_send::<bolt::Image>();
 }
+
+#[test]
+fn an_opening_knows_the_free_pages_without_reading_the_trees() {
+    let disk = disk();
+    let mut model = Model::new();
+    for round in 0..30_u64 {
+        // Now and then another program writes, after which one opening must walk.
+        let mut db = open(&disk, &options(1024, 1 << 20, round % 10 != 5));
+        let old = db.snapshot();
+        for step in 0..3 {
+            for n in 0..40 {
+                let key = ((round * 131 + step * 17 + n * 29) % 900).to_be_bytes();
+                match n % 4 {
+                    0 => delete(&mut db, &mut model, "key", &key),
+                    _ => put(&mut db, &mut model, "key", &key, &value(n, 90 * n as usize)),
+                }
+            }
+            db.set_note(Some([round as u8 + 1; 24]));
+            db.shrink_step(8).unwrap();
+            db.commit().unwrap();
+        }
+        drop((old, db));
+        let walked = open(&disk, &options(1024, 1 << 20, false)).size_in_use();
+        let reads = disk.read_count();
+        let db = open(&disk, &options(1024, 1 << 20, true));
+        let reads = disk.read_count() - reads;
+        assert_eq!(db.size_in_use(), walked);
+        assert_eq!(db.found_note(), (round % 10 != 5).then_some([round as u8 + 1; 24]));
+        assert!(reads < 25 || round % 10 == 5, "{reads} reads in round {round}");
+        assert_same(&db.snapshot(), &model);
+    }
+}
+
+/// If such a block were believed, pages in use would be overwritten.
+#[test]
+fn an_outdated_block_of_the_side_file_frees_no_page() {
+    let disk = disk();
+    let path = std::path::Path::new(SIDE_DIR).join(bolt::SUMS_FILE_NAME);
+    let mut db = open(&disk, &options(1024, 1 << 20, true));
+    db.force_commit().unwrap();
+    let old = disk.contents(&path).unwrap();
+    put(&mut db, &mut Model::new(), "key", b"large", &value(1, 50_000));
+    db.set_note(Some([1; 24]));
+    db.commit().unwrap();
+    let in_use = db.size_in_use();
+    drop(db);
+    disk.damage(&path, |bytes| bytes[8192..].copy_from_slice(&old[8192..])).unwrap();
+    let db = open(&disk, &options(1024, 1 << 20, true));
+    assert_eq!((db.size_in_use(), db.found_note()), (in_use, None));
+}

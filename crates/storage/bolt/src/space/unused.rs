@@ -32,12 +32,27 @@ impl Unused {
         }
     }
 
+    pub(crate) fn contains(&self, page: PageId) -> bool {
+        self.word(page / WORD) >> (page % WORD) & 1 == 1
+    }
+
+    /// A hash of the pages below `end`. Each step can be reversed, so a difference in one word always shows.
+    pub(crate) fn digest(&self, end: PageId) -> u64 {
+        let last = self.word(end / WORD) & ((1 << (end % WORD)) - 1);
+        let words = (0..end / WORD).map(|index| self.word(index)).chain([last]);
+        words.fold(!end, |hash, word| (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29))
+    }
+
+    fn word(&self, index: u64) -> u64 {
+        self.words.get(index as usize).copied().unwrap_or(0)
+    }
+
     /// The lowest page from which all pages up to `end` are in the set; `end` when the page before it is not.
     pub(crate) fn start(&self, end: PageId) -> PageId {
         let mut start = end;
         while start > 0 {
             let last = start - 1;
-            let word = self.words.get((last / WORD) as usize).copied().unwrap_or(0);
+            let word = self.word(last / WORD);
             // Shifted so that `last` is the highest bit, and the low bits are filled with zeros.
             let from_last = word << (WORD - 1 - last % WORD);
             let found = u64::from(from_last.leading_ones());
