@@ -4,6 +4,7 @@ use crate::Target;
 
 mod apply;
 mod backup;
+mod checkpoint;
 mod config;
 mod disk;
 mod encryption;
@@ -43,6 +44,7 @@ pub const TARGETS: &[Target] = &[
     disk::SNAP,
     disk::DB,
     disk::ROWS,
+    checkpoint::INDEX,
     events::RECORD,
     encryption::KEY_RING,
     backup::DELTA,

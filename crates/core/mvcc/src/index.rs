@@ -1,8 +1,8 @@
 //! The key index: contains every key with its newest change in a packed leaf, and its older changes
 //! separately.
 //!
-//! It exists only in memory; [`crate::Store::open`] rebuilds it from the rows. A key remains until its
-//! tombstone is compacted.
+//! It exists only in memory; [`crate::Store::open`] rebuilds it from the rows, and a checkpoint shortens that. A key
+//! remains until its tombstone is compacted.
 
 mod batch;
 mod older;
@@ -20,7 +20,7 @@ use types::{
 };
 
 pub use self::usage::Usage;
-pub(crate) use self::{batch::Batch, older::Changes, record::Record};
+pub(crate) use self::{batch::Batch, older::Changes, packed::common_len, record::Record};
 use self::{
     older::OlderSlots,
     record::Head,
@@ -289,6 +289,22 @@ impl KeyIndex {
             ControlFlow::Continue(())
         });
         next
+    }
+
+    /// Calls `each` for the keys from `from` on, in order, until it returns `Break`. Skips subtrees that have not changed
+    /// after the main revision `since`, and tells `each` whether its key has.
+    pub(crate) fn visit_changed<T>(
+        &self,
+        from: &[u8],
+        since: i64,
+        mut each: impl FnMut(&Key<'_>, bool) -> ControlFlow<T>,
+    ) -> Option<T> {
+        let mut stopped = None;
+        let _ = self.tree.walk(Some(from), None, &mut |stats| stats.newest <= since, &mut |entry| {
+            let is_changed = entry.head.record.rev.main > since;
+            each(&Key { index: self, entry: &entry }, is_changed).map_break(|value| stopped = Some(value))
+        });
+        stopped
     }
 
     /// The newest change that is visible at `at`.

@@ -16,7 +16,7 @@
 //! snapshot of the backend and the few rows that it lacks. A [`Walk`] reads a long range in slices, protected
 //! by a [`Pin`].
 //!
-//! The modules, from the top down: opening (`restore`), compaction (`compact`), hashes (`hash`), history (`history`),
+//! The modules, from the top down: opening (`restore`, `checkpoint`), compaction (`compact`), hashes (`hash`), history (`history`),
 //! writes (`parts`, `txn`) and reads (`rows`, `read`, `usage`) work on the [`Store`] (`store`). It owns the index (`index`: a
 //! counted B+tree of packed leaves, and the older changes), the operations that are not written yet (`outbox`), `pins`
 //! and `compactions`. `row` has the format of rows.
@@ -25,6 +25,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod change;
+mod checkpoint;
 mod compact;
 mod compactions;
 mod error;
@@ -51,6 +52,7 @@ mod varint;
 mod tests;
 
 pub use change::{Change, ChangeKind, RowRef};
+pub use checkpoint::{Checkpoint, CheckpointName, CheckpointStep, Frame};
 pub use compact::CompactStep;
 pub use compactions::KvHash;
 pub use error::{Corruption, MvccError};
@@ -61,6 +63,7 @@ pub use loan::{Lender, Loan};
 pub use outbox::Released;
 pub use pins::Pin;
 pub use read::{Keys, Listing, Walk};
+pub use restore::Restored;
 pub use row::{KeyValue, framed_len, stored_len};
 pub use rows::Rows;
 pub use store::Store;

@@ -22,13 +22,14 @@ use crate::{
     row::KeyValue,
 };
 
-/// The state derived from the rows read so far.
+/// The state derived from the rows read so far, or from a [`Checkpoint`](crate::Checkpoint) that stands for them.
 #[derive(Default)]
-struct Restored {
-    index: KeyIndex,
+pub struct Restored {
+    pub(crate) index: KeyIndex,
     /// The last rows, which are not in the index yet.
-    batch: Batch,
-    last: Revision,
+    pub(crate) batch: Batch,
+    /// No row up to this revision remains to be read; `None` before the first.
+    pub(crate) last: Option<Revision>,
     /// The lease of each key whose newest row has one.
     leases: BTreeMap<Vec<u8>, LeaseId>,
 }
@@ -42,17 +43,28 @@ impl Store {
     /// # Errors
     /// `Corrupt` when the rows contradict the format, `Backend` when they cannot be read.
     pub fn open(snapshot: Snapshot) -> Result<(Store, Vec<(LeaseId, Bytes)>), MvccError> {
-        let finished = meta_revision(&snapshot, "finishedCompactRev", meta::FINISHED_COMPACT)?.unwrap_or(-1);
+        Store::open_from(snapshot, Restored::default())
+    }
+
+    /// Like [`Store::open`], but reads only the rows that follow those in `restored`.
+    ///
+    /// # Errors
+    /// Like [`Store::open`].
+    pub fn open_from(
+        snapshot: Snapshot,
+        mut restored: Restored,
+    ) -> Result<(Store, Vec<(LeaseId, Bytes)>), MvccError> {
+        let finished = finished_compaction(&snapshot)?;
         let scheduled =
             meta_revision(&snapshot, "scheduledCompactRev", meta::SCHEDULED_COMPACT)?.unwrap_or(-1);
-        let restored = read_rows(&snapshot)?;
+        read_rows(&snapshot, &mut restored)?;
         let compactions = if mutant::is_on(Mutant::RevisionFromRows) { 1 } else { finished.max(scheduled) };
         let store = Store {
             snapshot,
             lent: Default::default(),
             index: restored.index,
             // Compaction may have deleted the newest rows.
-            revision: restored.last.main.max(compactions).max(1),
+            revision: restored.last.unwrap_or_default().main.max(compactions).max(1),
             compacted: finished.max(scheduled),
             outbox: Outbox::default(),
             pins: Pins::default().into(),
@@ -66,6 +78,11 @@ impl Store {
     }
 }
 
+/// The last compaction whose deletes are all in `snapshot`; -1 before the first.
+pub(crate) fn finished_compaction(snapshot: &Snapshot) -> Result<i64, MvccError> {
+    Ok(meta_revision(snapshot, "finishedCompactRev", meta::FINISHED_COMPACT)?.unwrap_or(-1))
+}
+
 fn meta_revision(snapshot: &Snapshot, name: &'static str, key: &[u8]) -> Result<Option<i64>, MvccError> {
     match snapshot.get(bucket::META, key)? {
         None => Ok(None),
@@ -76,22 +93,22 @@ fn meta_revision(snapshot: &Snapshot, name: &'static str, key: &[u8]) -> Result<
     }
 }
 
-fn read_rows(snapshot: &Snapshot) -> Result<Restored, MvccError> {
-    let mut restored = Restored::default();
+fn read_rows(snapshot: &Snapshot, restored: &mut Restored) -> Result<(), MvccError> {
     let mut cursor = snapshot.cursor(bucket::KEY)?;
-    let mut first = true;
+    if let Some(last) = restored.last {
+        cursor.seek(&last.encode())?;
+    }
     while let Some((key, row)) = cursor.next_ref()? {
         let (revision, tombstone) = Revision::decode(key)
             .filter(|(revision, _)| u32::try_from(revision.sub).is_ok())
-            .ok_or(Corruption::RowKey { after: restored.last })?;
-        if revision <= restored.last && !first {
+            .ok_or(Corruption::RowKey { after: restored.last.unwrap_or_default() })?;
+        if Some(revision) <= restored.last {
             return Err(Corruption::RowOrder(revision).into());
         }
-        first = false;
         restored.add(revision, tombstone, row)?;
     }
     restored.index_batch();
-    Ok(restored)
+    Ok(())
 }
 
 /// Reads a row. Returns its fields, and a record that assumes the row starts a generation of its key; see
@@ -128,8 +145,8 @@ impl Restored {
         if self.batch.is_full() {
             self.index_batch();
         }
-        self.note_lease(&fields, tombstone);
-        self.last = rev;
+        self.note_lease(fields.key, if tombstone { 0 } else { fields.lease });
+        self.last = Some(rev);
         Ok(())
     }
 
@@ -137,14 +154,15 @@ impl Restored {
         self.batch.move_to(&mut self.index, continued);
     }
 
-    fn note_lease(&mut self, fields: &KeyValue<'_>, tombstone: bool) {
+    /// Records the lease of a key's newest row so far; 0 for none.
+    pub(crate) fn note_lease(&mut self, key: &[u8], lease: i64) {
         if mutant::is_on(Mutant::LeaseKeysForgotten) {
             return;
         }
-        if fields.lease != 0 && !tombstone {
-            self.leases.insert(fields.key.to_vec(), LeaseId(fields.lease));
+        if lease != 0 {
+            self.leases.insert(key.to_vec(), LeaseId(lease));
         } else if !self.leases.is_empty() {
-            self.leases.remove(fields.key);
+            self.leases.remove(key);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Compares the store with a simple model, and tests individual rules.
 
 mod cases;
+mod checkpoint;
 mod fixtures;
 mod harness;
 mod measure;

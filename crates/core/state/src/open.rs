@@ -5,7 +5,7 @@ use bolt::{BoltError, Snapshot};
 use bytes::Bytes;
 use cluster::{Cluster, Version};
 use lease::Leases;
-use mvcc::{MvccError, Store};
+use mvcc::{MvccError, Restored, Store};
 use types::{bucket, bucket::meta};
 
 use crate::{State, alarms::Alarms};
@@ -43,6 +43,14 @@ impl State {
     /// # Errors
     /// See [`OpenError`].
     pub fn open(snapshot: Snapshot, settings: Settings) -> Result<State, OpenError> {
+        State::open_from(snapshot, settings, Restored::default())
+    }
+
+    /// Like [`State::open`], with the part of the key index that a checkpoint has provided.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open_from(snapshot: Snapshot, settings: Settings, restored: Restored) -> Result<State, OpenError> {
         let rows = |name| bucket_rows(&snapshot, name);
         let number = |key: &[u8]| meta_number(&snapshot, key);
         let applied = number(meta::CONSISTENT_INDEX)?;
@@ -68,7 +76,7 @@ impl State {
             Alarms::restore(rows(bucket::ALARM)?.into_iter().map(|(key, _)| key)).map_err(OpenError::Rows)?;
         let version = snapshot.get(bucket::META, meta::STORAGE_VERSION)?;
         let storage_version = cluster::read_storage_version(version.as_deref(), term != 0);
-        let (store, attachments) = Store::open(snapshot.clone())?;
+        let (store, attachments) = Store::open_from(snapshot.clone(), restored)?;
         for (lease, key) in attachments {
             // A key with a missing lease is not attached (contract/semantics.md 14.3).
             let _ = leases.attach(&key, lease);

@@ -390,7 +390,7 @@ fn prefix_len(a: &[u8], b: &[u8]) -> usize {
 }
 
 /// The length of the common prefix of `a` and `b`.
-pub(super) fn common_len(a: &[u8], b: &[u8]) -> usize {
+pub(crate) fn common_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(x, y)| x == y).count()
 }
 

@@ -9,7 +9,8 @@ use vfs::SimDisk;
 
 use super::model::{Model, RowsByRevision};
 use crate::{
-    Change, ChangeKind, CompactStep, HashJob, HashKv, HashStep, KeyValue, Keys, MvccError, Store, framed_len,
+    Change, ChangeKind, CompactStep, HashJob, HashKv, HashStep, KeyValue, Keys, MvccError, Restored, Store,
+    framed_len,
 };
 
 /// One operation of a transaction.
@@ -21,7 +22,7 @@ pub(super) enum TxnOp {
 
 pub(super) struct Harness {
     pub(super) disk: SimDisk,
-    db: Db,
+    pub(super) db: Db,
     pub(super) store: Store,
     pub(super) model: Model,
     /// The model at the last commit of the backend, to which a crash returns.
@@ -190,12 +191,17 @@ impl Harness {
 
     /// Opens the store again with the durable data; everything else is lost.
     pub(super) fn crash(&mut self) {
+        self.crash_with(Restored::default());
+    }
+
+    /// Like [`Harness::crash`]. `restored` is the beginning of the index.
+    pub(super) fn crash_with(&mut self, restored: Restored) {
         self.disk = self.disk.kill();
         self.db = open_db(&self.disk);
         self.model = self.durable.clone();
         self.job = None;
         self.hashes.clear();
-        let (store, leases) = Store::open(self.db.snapshot()).unwrap();
+        let (store, leases) = Store::open_from(self.db.snapshot(), restored).unwrap();
         self.store = store;
         assert_eq!(self.store.revision(), self.model.revision);
         assert_eq!(self.store.compacted(), self.model.compacted());

@@ -58,7 +58,7 @@ fn txn(ops: std::ops::Range<usize>) -> impl Strategy<Value = Act> {
     })
 }
 
-fn act() -> impl Strategy<Value = Act> {
+pub(super) fn act() -> impl Strategy<Value = Act> {
     prop_oneof![
         20 => txn(1..2),
         6 => txn(2..9),
@@ -186,7 +186,7 @@ proptest! {
 }
 
 /// `MAINSTAY_CASES` increases the number of cases.
-fn cases() -> u32 {
+pub(super) fn cases() -> u32 {
     std::env::var("MAINSTAY_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(150)
 }
 
