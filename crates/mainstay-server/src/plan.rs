@@ -140,6 +140,10 @@ fn node(settings: &Settings) -> node::Config {
         watch_queue_bytes_max: size(queue_bytes_max(defaults.watch_queue_bytes_max as u64, memory, 16)),
         compaction_batch_limit: size(compaction.batch_limit),
         compaction_hashes_compared: gates.enabled(Gate::CompactHashCheck),
+        checkpoint_from_bytes: std::env::var("MAINSTAY_TEST_CHECKPOINT_BYTES")
+            .ok()
+            .and_then(|bytes| bytes.parse().ok())
+            .unwrap_or(defaults.checkpoint_from_bytes),
         compaction_sleep: compaction.sleep,
         auto_compaction: match compaction.auto {
             config::AutoCompaction::Off => node::AutoCompaction::Off,

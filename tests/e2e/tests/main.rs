@@ -4,6 +4,7 @@
 mod access;
 mod authority;
 mod chain;
+mod checkpoint;
 mod client;
 mod contract;
 mod crash;

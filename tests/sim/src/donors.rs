@@ -106,10 +106,15 @@ impl World {
         let machine = &mut self.machines[machine_index];
         let repairs = machine.life.as_ref().map(|life| life.stepped.repairs()).unwrap_or_default();
         let is_resumed = std::mem::take(&mut machine.repair_interrupted);
+        let began_at_checkpoint =
+            machine.life.as_ref().is_some_and(|life| life.stepped.began_at_checkpoint());
         // A repair must not hide that a member damages its own files.
         if is_new_repair(repairs, is_resumed) && !machine.was_hurt && !machine.may_fail {
             let what = format!("{} was repaired, although its disk has had no fault", machine.name);
             self.judge(violation(what));
+        }
+        if began_at_checkpoint {
+            self.count("started from a checkpoint");
         }
         if repairs.records > 0 {
             self.machines[machine_index].hurt = None;

@@ -266,6 +266,9 @@ impl Machine {
         }
         // Most leaders read the entries that follow a database from their log on disk.
         config.memory.sending_log = *Random::stream(seed, "sending").pick(&[0, 0, 2_000, 1 << 20]);
+        // Most starts keep a checkpoint of the key index, and some find one that they do not need.
+        config.checkpoint_from_bytes =
+            *Random::stream(seed, "checkpoint").pick(&[4_000, 16_000, 16_000, 60_000, u64::MAX]);
         let memory = config.memory;
         self.endpoint = Endpoint::new(self.mixed);
         let endpoint = self.endpoint.clone();

@@ -56,6 +56,7 @@ fn a_steady_cluster_does_everything() {
         "cache read",
         "latest state",
         "crash",
+        "started from a checkpoint",
         "lease expired",
         "term with a leader",
     ] {

@@ -1,4 +1,4 @@
-//! The CPU time and memory of a process, from Linux's `/proc`.
+//! The CPU time, memory and reads of a process, from Linux's `/proc`.
 
 use std::{fs, io, time::Duration};
 
@@ -42,6 +42,16 @@ pub fn memory(pid: u32, kind: Memory) -> io::Result<u64> {
     let value = status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix(" kB"));
     let value = value.ok_or_else(|| io::Error::other(format!("process {pid} has no {name}")))?;
     Ok(value.trim().parse::<u64>().map_err(io::Error::other)? * 1024)
+}
+
+/// The bytes that a process has read from files so far, whether they were cached or not.
+///
+/// # Errors
+/// Fails if the process has exited.
+pub fn read_bytes(pid: u32) -> io::Result<u64> {
+    let counts = fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let value = counts.lines().find_map(|line| line.strip_prefix("rchar: "));
+    value.unwrap_or_default().parse().map_err(io::Error::other)
 }
 
 /// Sets [`Memory::Peak`] to what is resident now.

@@ -14,7 +14,7 @@ use crate::{
     lifecycle::{
         cure,
         founding::{self, Confirmed, Doubt},
-        running::Running,
+        running::{Damaged, Running},
         start_wait::StartWait,
         starting,
         stop::Stop,
@@ -112,9 +112,16 @@ impl Prepared {
         let mut lost = None;
         loop {
             let node = plan.node.clone();
-            let Some(running) = start(plan, &setup, &settings, std::mem::take(&mut held), lost.take(), stop)?
-            else {
-                return Ok(true);
+            let may_repair = repairs < REPAIRS_MAX && !embedded.is_trial;
+            let running = match start(plan, &setup, &settings, std::mem::take(&mut held), lost.take(), stop) {
+                Ok(Some(running)) => running,
+                Ok(None) => return Ok(true),
+                Err(error) if may_repair && error.is::<Damaged>() => {
+                    count_repair(&mut repairs);
+                    plan = plan::plan_again(&mut settings)?;
+                    continue;
+                }
+                Err(error) => return Err(error),
             };
             let helpers = host
                 .ready(&running, &settings)
@@ -144,17 +151,20 @@ impl Prepared {
             let replaces = !is_stopped && settings.cluster.replace_lost_member;
             if replaces && stopped.as_ref().is_err_and(replace::would_help) {
                 lost = stopped.err();
-            } else if is_stopped || !damaged || repairs == REPAIRS_MAX || embedded.is_trial {
+            } else if is_stopped || !damaged || !may_repair {
                 return stopped.map(|()| is_stopped);
             } else {
-                // The log is intact, so nothing is lost. The next start receives a valid database from another
-                // member.
-                repairs += 1;
-                log!(Warn, "starting again, to repair the database from other members", "starts" => repairs);
+                count_repair(&mut repairs);
             }
             plan = plan::plan_again(&mut settings)?;
         }
     }
+}
+
+/// The log is intact, so nothing is lost. The next start receives a valid database from another member.
+fn count_repair(repairs: &mut u32) {
+    *repairs += 1;
+    log!(Warn, "starting again, to repair the database from other members", "starts" => *repairs);
 }
 
 /// `None` if a stop was requested while the member waited for its key.

@@ -26,6 +26,11 @@ use crate::{
     support::{causes::reason, housekeeping::Housekeeping, pause::Threads},
 };
 
+/// The member has read a damaged page before it served clients. The next start repairs the database.
+#[derive(Debug, thiserror::Error)]
+#[error("the member stopped during startup: {0}")]
+pub(crate) struct Damaged(String);
+
 /// A running server.
 pub struct Running {
     pub(crate) member: node::RunningMember,

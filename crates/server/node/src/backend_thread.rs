@@ -15,6 +15,7 @@ use types::Write;
 
 use crate::{
     api::input::{BackendDone, Deletes, Input},
+    checkpoint_files::CheckpointFiles,
     clock::Clock,
     file_size::FileSize,
     inbox::Inbox,
@@ -51,6 +52,10 @@ pub(crate) enum BackendJob {
     Commit { ops: Vec<Write>, batch: u64 },
     /// Record the users of leases. There is no report.
     LeaseOwners(Records),
+    /// Write a frame of the key index's checkpoint. The last of a segment is followed by a commit that names it.
+    Checkpoint(mvcc::Frame),
+    /// Remove the checkpoint. There is no report.
+    DiscardCheckpoint,
     /// Move some pages towards the beginning of the file, and shorten the file if possible. The core requests these
     /// steps one at a time, so that commits can run in between and the core's own snapshot does not pin old pages.
     Defragment,
@@ -73,6 +78,7 @@ pub(crate) struct BackendThread {
     install: Install,
     reencryptor: Reencryptor,
     lease_owners: OwnersFile,
+    checkpoints: CheckpointFiles,
     clock: Clock,
     core: Arc<Inbox<Input>>,
 }
@@ -88,16 +94,21 @@ impl JobHandler for BackendThread {
                     self.lease_owners.write(&records);
                     continue;
                 }
+                BackendJob::Checkpoint(frame) => self.checkpoint(&frame),
+                BackendJob::DiscardCheckpoint => {
+                    self.checkpoints.discard(&mut self.db);
+                    continue;
+                }
                 BackendJob::Defragment => self.defragment(),
                 BackendJob::Reencrypt => self.reencrypt(),
                 BackendJob::Install { index } => self.install(index),
-                BackendJob::Stop => return false,
+                BackendJob::Stop => return self.end(false),
             };
             match done {
                 Ok(done) => self.report(done),
                 Err(Failure { error, damaged }) => {
                     self.report(BackendDone::Failed { error, damaged });
-                    return false;
+                    return self.end(damaged);
                 }
             }
         }
@@ -154,10 +165,29 @@ impl BackendThread {
         install: Install,
         reencryptor: Reencryptor,
         lease_owners: OwnersFile,
+        checkpoints: CheckpointFiles,
         clock: Clock,
         core: Arc<Inbox<Input>>,
     ) -> BackendThread {
-        BackendThread { db, install, reencryptor, lease_owners, clock, core }
+        BackendThread { db, install, reencryptor, lease_owners, checkpoints, clock, core }
+    }
+
+    /// Returns `false`, for [`JobHandler::handle`]. After damage, the next start must read every page, because only
+    /// damage that a start finds is repaired.
+    fn end(&mut self, damaged: bool) -> bool {
+        if damaged || self.db.snapshot().has_met_damage() {
+            self.checkpoints.discard(&mut self.db);
+        }
+        false
+    }
+
+    fn checkpoint(&mut self, frame: &mvcc::Frame) -> Result<BackendDone, Failure> {
+        let is_written = self.checkpoints.write(frame, &mut self.db)?;
+        Ok(BackendDone::Checkpointed {
+            is_written,
+            snapshot: self.db.snapshot(),
+            size: FileSize::of(&self.db),
+        })
     }
 
     fn commit(&mut self, mut list: Vec<Write>, batch: u64) -> Result<BackendDone, Failure> {
@@ -230,6 +260,7 @@ impl BackendThread {
     }
 
     fn install(&mut self, index: u64) -> Result<BackendDone, Failure> {
+        self.checkpoints.discard(&mut self.db);
         let (db, state) = (self.install)(index)?;
         self.db = db;
         Ok(BackendDone::Installed {

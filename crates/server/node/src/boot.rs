@@ -34,6 +34,7 @@ use std::{
 use bolt::{BoltError, Db};
 use consensus::{MemLog, RawNode};
 use founding::Founding;
+use mvcc::{Checkpoint, Restored};
 use state::State;
 use telemetry::log;
 use types::{
@@ -52,6 +53,7 @@ use crate::{
     },
     backend_thread::{BackendThread, Install, Reencryptor},
     boot_error::BootError,
+    checkpoint_files::CheckpointFiles,
     clock::Clock,
     config::{Config, QUOTA_BYTES_DEFAULT},
     core::{Core, Parts, SnapshotBase},
@@ -205,6 +207,8 @@ struct Opened {
     wal: Wal,
     db: Db,
     state: State,
+    /// The checkpoint from which `state` was opened, if any.
+    checkpoint: Checkpoint,
     metadata: Metadata,
     start: SnapshotRecord,
     hard_state: HardState,
@@ -238,7 +242,8 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
             "path" => config.db_path().display().to_string(), "took" => log::duration(begun.elapsed()));
         Ok((db, has_log))
     })?;
-    let state = open_state(config, &db)?;
+    let (checkpoint, restored) = CheckpointFiles::new(config, Arc::clone(disk)).load(&db).unzip();
+    let state = open_state(config, &db, restored)?;
     log!(Info, "restore consistentIndex", "index" => state.applied());
     log!(Info, "kvstore restored", "current-rev" => state.store().revision());
     report_quota(config);
@@ -260,7 +265,10 @@ fn open(config: &Config, disk: &Arc<dyn Disk>, has_peers: HasPeers) -> Result<Op
                 Err(error) if restored::forget_earlier_log(config, &**disk, &db, &error)? => open()?,
                 opened => opened?,
             };
-        return resume(config, disk, has_peers, wal, recovered, db, state);
+        let opened = resume(config, disk, has_peers, wal, recovered, db, state)?;
+        // The database may have been replaced by a received one, which names no checkpoint.
+        let checkpoint = checkpoint.filter(|_| opened.db.found_note().is_some()).unwrap_or_default();
+        return Ok(Opened { checkpoint, ..opened });
     }
     if state.applied() > 0 {
         return Err(BootError::LogLost(format!(
@@ -329,7 +337,7 @@ fn open_backend(config: &Config, disk: &Arc<dyn Disk>) -> Result<Db, BootError> 
     Ok(db)
 }
 
-fn open_state(config: &Config, db: &Db) -> Result<State, BootError> {
+fn open_state(config: &Config, db: &Db, restored: Option<Restored>) -> Result<State, BootError> {
     let election_ticks = config.election_ticks;
     let settings = state::Settings {
         server_version: config.release.version(),
@@ -341,7 +349,10 @@ fn open_state(config: &Config, db: &Db) -> Result<State, BootError> {
         },
         lease_checkpoint_persist: config.lease_checkpoint_persist,
     };
-    let state = keys::decrypting_ahead(config, db, || State::open(db.snapshot(), settings))?;
+    let state = match restored {
+        Some(restored) => State::open_from(db.snapshot(), settings, restored)?,
+        None => keys::decrypting_ahead(config, db, || State::open(db.snapshot(), settings))?,
+    };
     state
         .cluster()
         .check(config.release.version())
@@ -358,7 +369,7 @@ fn open_state(config: &Config, db: &Db) -> Result<State, BootError> {
 fn take_received(config: &Config, disk: &Arc<dyn Disk>, index: u64) -> Result<(Db, State), BootError> {
     received::put_in_place(config, &**disk, index)?;
     let db = open_backend(config, disk)?;
-    let state = open_state(config, &db)?;
+    let state = open_state(config, &db, None)?;
     if state.applied() < index {
         return Err(BootError::Mismatch(format!(
             "the database received from the leader ({}) holds the log up to index {}, not {index} as the leader said; move the data directory away, and start with --replace-lost-member",
@@ -387,6 +398,7 @@ fn begin(mut wal: Wal, db: Db, state: State, founding: Founding) -> Result<Opene
         wal,
         db,
         state,
+        checkpoint: Checkpoint::default(),
         metadata,
         start: SnapshotRecord::default(),
         hard_state,
@@ -450,7 +462,19 @@ fn resume(
             "cluster-id" => metadata.cluster_id.to_string(), "local-member-id" => metadata.node_id.to_string(),
             "commit-index" => hard_state.commit, "applied-index" => applied);
     }
-    Ok(Opened { wal, db, state, metadata, start, hard_state, entries, report, joined: Vec::new() })
+    let checkpoint = Checkpoint::default();
+    Ok(Opened {
+        wal,
+        db,
+        state,
+        checkpoint,
+        metadata,
+        start,
+        hard_state,
+        entries,
+        report,
+        joined: Vec::new(),
+    })
 }
 
 fn report_starting(state: &State, release: Release, member_id: MemberId, cluster_id: ClusterId) {
@@ -476,7 +500,18 @@ fn assemble(
     clock: Clock,
     connect: impl FnOnce(NodeHandle) -> io::Result<Box<dyn Peers>>,
 ) -> Result<Ready, BootError> {
-    let Opened { wal, mut db, mut state, metadata, start, hard_state, mut entries, report, joined } = opened;
+    let Opened {
+        wal,
+        mut db,
+        mut state,
+        checkpoint,
+        metadata,
+        start,
+        hard_state,
+        mut entries,
+        report,
+        joined,
+    } = opened;
     let committed = &entries[..entries.partition_point(|entry| entry.index <= hard_state.commit)];
     let founding = claim::at_start(&config, &*disk, metadata, &state, committed)?;
     // If etcd has written the database, it may also have run on a restored log, beside the old files of this member.
@@ -484,6 +519,8 @@ fn assemble(
     let samples = claim::samples(&config, &*disk, metadata, stored_for, (start.index, start.term), committed);
     let owners_file = OwnersFile::new(&config, Arc::clone(&disk));
     let lease_owners = owners_file.load(&state);
+    let checkpoints = CheckpointFiles::new(&config, Arc::clone(&disk));
+    checkpoints.keep_only(checkpoint.name(), &mut db);
     checksums::store(&config, &*disk, &mut db, &mut state)?;
     defragment::defragment_if_due(&config, &mut db, &mut state)
         .map_err(|source| BootError::Backend { path: config.db_path(), source })?;
@@ -558,6 +595,7 @@ fn assemble(
         raft,
         hard_state,
         state,
+        checkpoint,
         joined,
         committed: (db.snapshot(), FileSize::of(&db)),
         base,
@@ -580,7 +618,15 @@ fn assemble(
         repairs,
         parts,
         log: LogThread::new(wal, disk, snap_dir, Arc::clone(&inbox)),
-        backend: BackendThread::new(db, install, reencryptor, owners_file, clock, Arc::clone(&inbox)),
+        backend: BackendThread::new(
+            db,
+            install,
+            reencryptor,
+            owners_file,
+            checkpoints,
+            clock,
+            Arc::clone(&inbox),
+        ),
         reader,
         space,
         handle,

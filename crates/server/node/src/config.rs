@@ -113,6 +113,8 @@ pub struct Config {
     pub compaction_hash_bytes_max: u64,
     /// Whether members compare those hashes to find corruption. Each then reads the whole database, whatever its size.
     pub compaction_hashes_compared: bool,
+    /// From this size of the database on, a checkpoint of the key index spares a start from reading all rows.
+    pub checkpoint_from_bytes: u64,
     /// Pause between two steps of a compaction.
     pub compaction_sleep: Duration,
     /// Automatic compaction.
@@ -257,6 +259,7 @@ impl Config {
             compaction_batch_limit: 1_000,
             compaction_hash_bytes_max: 256 << 20,
             compaction_hashes_compared: false,
+            checkpoint_from_bytes: 256 << 20,
             compaction_sleep: Duration::from_millis(10),
             auto_compaction: AutoCompaction::Off,
             progress_notify_interval: Duration::from_secs(600),

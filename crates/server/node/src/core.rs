@@ -22,6 +22,7 @@ mod build;
 mod calls;
 mod catching_up;
 mod change_queue;
+mod checkpoints;
 mod compaction;
 mod contact;
 mod database_stall;
@@ -133,6 +134,7 @@ pub(crate) struct Core {
     watches: Watches,
     leases: LeaseDriver,
     compaction: Compaction,
+    checkpoints: checkpoints::Checkpoints,
     membership: Membership,
     meters: Meters,
     rotation: rotation::Rotation,
@@ -374,8 +376,8 @@ impl Core {
             // next start applies the whole entry again.
             return;
         }
-        // A compaction waits while an entry is partly applied, so that their writes are not mixed.
-        if !self.can_apply_on() {
+        self.checkpoints.step(&self.state, &mut self.persist, &self.local);
+        if self.may_compact() {
             let compacted = self.compaction.step(
                 &mut self.state,
                 &mut self.persist,
@@ -398,13 +400,19 @@ impl Core {
         self.publish_summary();
     }
 
+    /// A compaction waits while an entry is partly applied, so that their writes are not mixed, and for the checkpoint.
+    fn may_compact(&self) -> bool {
+        !self.can_apply_on() && !self.checkpoints.holds_compaction(&self.state)
+    }
+
     /// Deadline for the next wake-up if no input arrives.
     pub(crate) fn next_wake(&self) -> Moment {
         if self.large_reads.go_on() || self.can_apply_on() && !self.state.awaits_job() {
             return self.local.now;
         }
         let others = [
-            self.compaction.next_step().filter(|_| !self.can_apply_on()),
+            self.compaction.next_step().filter(|_| self.may_compact()),
+            self.checkpoints.next_step(),
             self.persist.next_seal(),
             self.journal.commit_due(),
             self.watches.next_tick(),

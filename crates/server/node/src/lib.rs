@@ -67,6 +67,8 @@
 //!   members, once they know that the caller is a member (`peer::confirm`). Repairs run only at a start: when a
 //!   running member reads damaged data, it stops, and `mainstay_server::lifecycle` starts it again.
 //! - **start**: `node::boot`: lock, WAL, db, checks of every directory invariant, then raft.
+//! - **a checkpoint of the key index**: `core/checkpoints.rs` lets `mvcc::Checkpoint` list the index in slices → the
+//!   backend thread writes them (`checkpoint_files`), and names the file in a commit → a start loads it.
 //! - **encryption at rest**: `node::open_disk` attaches the unwrapped key ring to the disk, where `wal`, `bolt` and
 //!   `peer` find it. A rotation begins with `cipher::Keys::rotate`; `core/rotation.rs` then has the backend thread
 //!   rewrite old pages, and the log thread remove old segments. `node::boot::convert` converts a stopped member.
@@ -76,6 +78,7 @@ mod backend_thread;
 mod boot;
 mod boot_error;
 mod certain;
+mod checkpoint_files;
 mod clock;
 mod config;
 mod core;

@@ -75,6 +75,7 @@ pub struct Stepped {
     handle: NodeHandle,
     published: Receiver<()>,
     repairs: Repairs,
+    began_at_checkpoint: bool,
 }
 
 #[derive(Debug)]
@@ -123,6 +124,7 @@ impl Stepped {
             handle,
             published,
             repairs,
+            began_at_checkpoint: parts.checkpoint.name().is_some(),
             space,
             patient,
         };
@@ -141,6 +143,11 @@ impl Stepped {
     /// Counts of data that was restored from other members before the start.
     pub fn repairs(&self) -> Repairs {
         self.repairs
+    }
+
+    /// Whether the start has loaded a checkpoint of the key index.
+    pub fn began_at_checkpoint(&self) -> bool {
+        self.began_at_checkpoint
     }
 
     /// Whether the member has published its attributes since the last call, so that client listeners may

@@ -3,6 +3,7 @@
 
 mod apply;
 mod catch_up;
+mod checkpoints;
 mod databases;
 mod elections;
 mod encryption;

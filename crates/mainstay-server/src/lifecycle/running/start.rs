@@ -239,6 +239,9 @@ impl Interruption {
         let stopped = member.stop();
         servers.into_iter().for_each(|server| server.shutdown(Duration::ZERO));
         match (self, stopped) {
+            (Interruption::Failed(_) | Interruption::Exited, Err(reason)) if summary.is_damaged() => {
+                Err(super::Damaged(reason).into())
+            }
             // This is more important than an error from the stop.
             (Interruption::Failed(error), _) => Err(error),
             (Interruption::Exited, Err(reason)) if summary.has_lost_log() => {

@@ -126,6 +126,8 @@ pub(crate) enum BackendDone {
     Defragmented { done: bool, snapshot: Snapshot, size: FileSize },
     /// A step of a rotation of the data key is finished.
     Reencrypted { result: bolt::Reencryption, snapshot: Snapshot, size: FileSize },
+    /// A frame of the checkpoint is durable, or the checkpoint was lost.
+    Checkpointed { is_written: bool, snapshot: Snapshot, size: FileSize },
     /// The file was replaced. `state` was loaded from it.
     Installed { state: Box<State>, snapshot: Snapshot, size: FileSize },
     /// The file is no longer reliable, so the member must stop. `damaged` tells whether its content differs

@@ -182,7 +182,7 @@ fn convert(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<
 fn build(config: &Config, from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<(), BootError> {
     let db = open_locked_by_us(from, &config.db_path(), Some(config.side_dir()))?;
     let log = wal::read(&**from, &config.wal_dir(), Some(&config.wal_side_dir()))?;
-    let state = open_state(config, &db)?;
+    let state = open_state(config, &db, None)?;
     let (_, received) = config.judge_pair(from, DbFacts::of(&state), &log)?;
     if received.is_some() {
         return Err(BootError::Mismatch(format!(
@@ -255,7 +255,11 @@ fn replace_files(config: &Config, disk: &dyn Disk, note: Note) -> Result<Option<
     if !note.is_old_log_removed {
         remove_files(disk, &log, |name| [".wal", ".broken", ".tmp"].iter().any(|end| name.ends_with(end)))?;
         remove_files(disk, &config.wal_side_dir(), |_| true)?;
-        remove_files(disk, &config.side_dir(), |name| name == bolt::SUMS_FILE_NAME || name == SET_ASIDE)?;
+        remove_files(disk, &config.side_dir(), |name| {
+            name == bolt::SUMS_FILE_NAME
+                || name == SET_ASIDE
+                || name.starts_with(crate::checkpoint_files::PREFIX)
+        })?;
         remove_files(disk, &config.snap_dir(), |name| {
             received::is_received(name) || is_unfinished_defrag(name)
         })?;

@@ -43,7 +43,7 @@ impl Config {
         let options = bolt::Options { read_only: true, ..bolt::Options::default() };
         let db = Db::open(Arc::clone(disk), &path, options)
             .map_err(|source| BootError::Backend { path: path.clone(), source })?;
-        let state = open_state(self, &db)?;
+        let state = open_state(self, &db, None)?;
         check_pair(self, &**disk, DbFacts::of(&state), log)?;
         Ok((state.applied(), Some(path)))
     }

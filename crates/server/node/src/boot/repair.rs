@@ -251,7 +251,7 @@ impl Repair<'_> {
         received::check_received(Arc::clone(self.disk), path, log.start.index)?;
         let options = received::checking_options();
         let db = Db::open(Arc::clone(self.disk), path, options).map_err(|e| e.to_string())?;
-        let state = open_state(self.config, &db).map_err(|e| e.to_string())?;
+        let state = open_state(self.config, &db, None).map_err(|e| e.to_string())?;
         let index = state.applied();
         let term = state.term();
         if term == 0 && index > log.start.index {

@@ -19,6 +19,7 @@ use super::{
     apply_queue::ApplyQueue,
     auto_compaction::AutoCompactor,
     barrier::ReadBarrier,
+    checkpoints::Checkpoints,
     compaction::Compaction,
     founding::Founding,
     identity::Identities,
@@ -63,6 +64,8 @@ pub(crate) struct Parts {
     pub(crate) raft: Raft,
     pub(crate) hard_state: HardState,
     pub(crate) state: State,
+    /// The checkpoint from which `state` was opened, if any.
+    pub(crate) checkpoint: mvcc::Checkpoint,
     /// The members of the running cluster that this one joins.
     pub(crate) joined: Vec<PeerAddress>,
     /// The last state of the database on disk, and its size.
@@ -122,6 +125,7 @@ impl Core {
             watches: Watches::new(hub),
             leases: LeaseDriver::default(),
             compaction: Compaction::new(auto, &state, now),
+            checkpoints: Checkpoints::new(parts.checkpoint, parts.keys.clone()),
             membership: Membership::new(parts.joined, Publisher::new(parts.published)),
             meters: Meters::default(),
             founding: Founding::new(parts.founding, parts.samples),

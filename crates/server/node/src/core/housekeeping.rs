@@ -117,6 +117,8 @@ impl Core {
             self.propose_as_leader(membership::disarm_removed(&self.state));
         }
         self.hand_over_installing();
+        // Before a rotation goes on, which must leave no file with an old key.
+        self.checkpoints.discard_if_unfit(&self.persist, &self.local);
         self.continue_rotation();
         self.make_readers_yield();
         self.find_founding();

@@ -174,6 +174,7 @@ impl Core {
             self.identities.revoke(auth::Tokens::DropAll);
         }
         let old = std::mem::replace(&mut self.state, state);
+        self.checkpoints.forget();
         self.limits.reload(&self.state, self.local.now);
         if self.founding.is_pending() {
             self.pass_founding(None);

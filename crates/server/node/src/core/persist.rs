@@ -566,6 +566,16 @@ impl Persist {
         true
     }
 
+    /// Requests that a frame of the checkpoint be written.
+    pub(super) fn checkpoint(&self, frame: mvcc::Frame) {
+        self.thread.send(BackendJob::Checkpoint(frame));
+    }
+
+    /// Requests that the checkpoint be removed. No later batch is committed with its name.
+    pub(super) fn discard_checkpoint(&self) {
+        self.thread.send(BackendJob::DiscardCheckpoint);
+    }
+
     /// Requests one step of a defragmentation.
     pub(super) fn defragment(&self) {
         self.thread.send(BackendJob::Defragment);

@@ -190,6 +190,7 @@ impl Core {
     /// Marks the database so that the next start repairs it, if other members can provide a copy. Returns
     /// whether they can.
     pub(super) fn mark_damaged(&self) -> bool {
+        self.persist.committed().report_damage();
         let others = self.local.config.donors.is_some() && self.state.cluster().members().nth(1).is_some();
         if others {
             self.local.summary.set_damaged();

@@ -114,6 +114,11 @@ impl Core {
                 self.persist.refreshed(snapshot, size);
                 self.reencrypted(result);
             }
+            BackendDone::Checkpointed { is_written, snapshot, size } => {
+                self.state.refreshed(snapshot.clone());
+                self.persist.refreshed(snapshot, size);
+                self.checkpoints.frame_ended(is_written, &self.persist, self.local.now);
+            }
             BackendDone::Installed { state, snapshot, size } => self.installed(*state, snapshot, size),
             BackendDone::Failed { error, damaged } => {
                 if damaged {
