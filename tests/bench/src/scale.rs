@@ -1,6 +1,7 @@
-//! Measures the memory of one member with ten million keys, and the effect of that many keys on put latency.
+//! Measures the memory of one member with ten million keys, the effect of that many keys on put latency, and its restart.
 
 use std::{
+    fs,
     path::Path,
     thread,
     time::{Duration, Instant},
@@ -39,6 +40,12 @@ const DISK_SHARE: u64 = 3;
 /// Number of runs per latency; the median counts.
 const RUNS: usize = 3;
 const RUN_SECS: u64 = 5;
+/// What kubeadm sets besides names, addresses and certificates.
+const KUBEADM_FLAGS: [&str; 3] = [
+    "--feature-gates=InitialCorruptCheck=true",
+    "--snapshot-count=10000",
+    "--watch-progress-notify-interval=5s",
+];
 
 /// Runs the test and prints the figures.
 ///
@@ -66,7 +73,7 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     let many = latency(&cluster, plan, plan.keys)?;
     let slower = many.p99.as_secs_f64() / few.p99.as_secs_f64();
     let held = cluster.resident_bytes()?;
-    let peak = cluster.resident_peak()?;
+    let mut peak = cluster.resident_peak()?;
     println!(
         "put p99 {:.2} ms at {}/s, {slower:.2} times as much, worst {:.2} ms; worst sync of the disk alone {:.2} ms",
         millis(many.p99),
@@ -77,9 +84,22 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
     println!("resident: {} MiB, at most {} MiB", held >> 20, peak >> 20);
     let db = scratch.path().join("m0/member/snap/db");
     println!("db: {:.2} GiB", db.metadata().context("looking at the db")?.len() as f64 / f64::from(1 << 30));
-    cluster.restart()?;
-    let peak = peak.max(cluster.resident_peak()?);
-    println!("restart: {:.2} s, {} MiB resident", cluster.start_secs, cluster.resident_bytes()? >> 20);
+    for (name, flags) in [("default", &[][..]), ("kubeadm's", &KUBEADM_FLAGS[..])] {
+        // The kill follows writes at once, so that the start has some to catch up with.
+        load::run(&cluster.targets, &Load { requests: FEW / 4, keys: plan.keys, ..load })?;
+        cluster.kill_member(0);
+        evict(scratch.path())?;
+        let begun = Instant::now();
+        cluster.start_member(0, flags)?;
+        peak = peak.max(cluster.resident_peak()?);
+        println!(
+            "restart after a kill, cold page cache, {name} flags: {:.2} s, {:.2} s of CPU, {} MiB read, {} MiB resident",
+            begun.elapsed().as_secs_f64(),
+            cluster.cpu_secs()?,
+            starter::usage::read_bytes(cluster.pid())? >> 20,
+            cluster.resident_bytes()? >> 20
+        );
+    }
     cluster.stop()?;
     ensure!(
         peak <= RESIDENT_MAX,
@@ -91,6 +111,19 @@ pub(crate) fn run(server: &str, plan: &Plan) -> Result<()> {
         slower <= SLOWER_MAX,
         "a put took {slower:.2} times as long, but only {SLOWER_MAX} times is allowed"
     );
+    Ok(())
+}
+
+/// Removes all files below `path` from the page cache.
+fn evict(path: &Path) -> Result<()> {
+    if path.is_dir() {
+        return fs::read_dir(path)?.try_for_each(|entry| evict(&entry?.path()));
+    }
+    let file = fs::File::open(path)?;
+    // Only clean pages are removed.
+    file.sync_all()?;
+    #[cfg(target_os = "linux")]
+    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
     Ok(())
 }
 
