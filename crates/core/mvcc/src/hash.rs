@@ -6,7 +6,7 @@
 //! bounded walk finds the few rows that do *not* count ([`HashPlan`]), and the rows are then read on another thread
 //! ([`HashJob`]).
 
-use bolt::{Cursor, Snapshot};
+use bolt::{Cursor, LeafSum, Snapshot};
 use types::{
     Revision,
     bucket::{self, meta},
@@ -218,13 +218,18 @@ impl HashJob {
     pub fn step(&mut self, max_rows: usize, max_bytes: usize) -> Result<Option<KvHash>, MvccError> {
         let (compacted, mut bytes) = (self.result.compacted, 0);
         for _ in 0..max_rows.max(1) {
-            let all_count = |first: Revision, end: Revision| {
-                !self.reads_every_page
-                    && !(first.main..=end.main).contains(&compacted)
-                    && self.excluded.first_from(first).is_none_or(|excluded| excluded >= end)
+            // A leaf is passed as a whole if all its rows count, or if it is known that none does.
+            let mut all_count = false;
+            let is_uniform = |first: Revision, end: Revision, known: Option<LeafSum>| {
+                let excluded = self.excluded.count_between(first, end);
+                all_count = excluded == 0;
+                !(first.main..=end.main).contains(&compacted)
+                    && (all_count || known.is_some_and(|sum| sum.entries() == excluded))
             };
-            if let Some(sum) = self.view.sum_leaf(all_count)? {
-                self.result.hash = sum.append_to(self.result.hash);
+            if let Some(sum) = self.view.sum_leaf(!self.reads_every_page, is_uniform)? {
+                if all_count {
+                    self.result.hash = sum.append_to(self.result.hash);
+                }
                 bytes += sum.bytes();
             } else if let Some(HistoryRow { revision, tombstone, row }) = self.view.next_row()? {
                 let tombstone_at_compacted = tombstone && revision.main == compacted;

@@ -155,20 +155,21 @@ impl History {
         Ok((revision.main <= self.to).then_some(HistoryRow { revision, tombstone, row }))
     }
 
-    /// Passes the next rows without reading them, if they are a whole leaf of the backend. `wants` gets the first of
-    /// their revisions, and one after the last.
+    /// Passes the next rows at once, if they are a whole leaf of the backend; see [`Scan::sum_leaf`]. `wants` gets the
+    /// first of their revisions, and one after the last.
     pub(crate) fn sum_leaf(
         &mut self,
-        wants: impl FnOnce(Revision, Revision) -> bool,
+        may_recall: bool,
+        wants: impl FnOnce(Revision, Revision, Option<LeafSum>) -> bool,
     ) -> Result<Option<LeafSum>, MvccError> {
         let Some(scan) = self.cursor.as_mut().filter(|_| !self.snapshot_done) else { return Ok(None) };
         let mut next = self.next;
-        let sum = scan.sum_leaf(|first, end| {
+        let sum = scan.sum_leaf(may_recall, |first, end, known| {
             let Some(((first, _), (end, _))) = Revision::decode(first).zip(Revision::decode(end)) else {
                 return false;
             };
             next = end;
-            end.main <= self.to && wants(first, end)
+            end.main <= self.to && wants(first, end, known)
         })?;
         Ok(sum.inspect(|_| self.next = next))
     }

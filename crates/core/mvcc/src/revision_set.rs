@@ -68,6 +68,18 @@ impl RevisionSet {
         Some(decode(id, code))
     }
 
+    /// The number of rows from `first` up to, but not including, `end`.
+    pub(crate) fn count_between(&mut self, first: Revision, end: Revision) -> usize {
+        let chunks = self.chunks.range_mut(first.main >> CHUNK_BITS..);
+        let count = |(id, chunk): (&i64, &mut Chunk)| {
+            chunk.sort();
+            let below =
+                |bound| chunk.codes[chunk.taken..].partition_point(|code| decode(*id, *code).0 < bound);
+            below(end).saturating_sub(below(first))
+        };
+        chunks.take_while(|(id, _)| **id <= end.main >> CHUNK_BITS).map(count).sum()
+    }
+
     /// The lowest row that is not below `revision`. Calls must be in ascending order, because lower rows are dropped.
     pub(crate) fn first_from(&mut self, revision: Revision) -> Option<Revision> {
         loop {

@@ -252,7 +252,8 @@ impl Cursor {
             return Ok(page);
         }
         let fed = self.snapshot.store().feed.leaves_from(self.path[0].page.id(), id);
-        self.ahead = fed.unwrap_or_else(|| self.snapshot.children_ahead(parent, index));
+        let earlier = &self.path[branch + 1].page;
+        self.ahead = fed.unwrap_or_else(|| self.snapshot.children_ahead(parent, index, earlier));
         self.ahead.pop_front().map_or_else(|| self.snapshot.page_once(id), Ok)
     }
 
@@ -313,34 +314,39 @@ impl Scan {
         self.0.next()
     }
 
-    /// At the end of a leaf, passes the next one if `wants` agrees, and returns its sum. `wants` gets the
-    /// leaf's first key, and the key after its last. The leaf is only read if it was neither written nor summed since the file
-    /// was opened. After `None`, the position is unchanged.
+    /// At the end of a leaf, passes the next one if `wants` agrees, and returns its sum. `wants` gets the leaf's first
+    /// key, the key after its last, and its sum if it need not be read. That takes `may_recall`, and a leaf that was
+    /// written or summed since the file was opened. After `None`, the position is unchanged.
     ///
     /// # Errors
     /// Like [`Cursor::seek`].
     pub fn sum_leaf(
         &mut self,
-        wants: impl FnOnce(&[u8], &[u8]) -> bool,
+        may_recall: bool,
+        wants: impl FnOnce(&[u8], &[u8], Option<LeafSum>) -> bool,
     ) -> Result<Option<LeafSum>, BoltError> {
-        let Cursor { snapshot, path, ahead, leaves_in_row, .. } = &mut self.0;
-        let [.., parent, leaf] = &mut path[..] else { return Ok(None) };
-        let next = parent.index + 1;
+        let cursor = &mut self.0;
+        let [.., parent, leaf] = &cursor.path[..] else { return Ok(None) };
+        let (branch, next) = (cursor.path.len() - 2, parent.index + 1);
         if leaf.index < leaf.page.count() || next + 1 >= parent.page.count() {
             return Ok(None);
         }
-        let (id, sums) = (parent.page.child(next), &snapshot.store().leaf_sums);
-        if !LeafSums::has_room_for(id) || !wants(parent.page.key(next), parent.page.key(next + 1)) {
+        let id = parent.page.child(next);
+        let known = may_recall.then(|| cursor.snapshot.store().leaf_sums.find(id)).flatten();
+        if !LeafSums::has_room_for(id) || !wants(parent.page.key(next), parent.page.key(next + 1), known) {
             return Ok(None);
         }
-        if sums.find(id).is_none() {
-            sums.record(&*snapshot.page_once(id)?);
+        if let Some(sum) = known {
+            // The path keeps the earlier leaf, whose end is now the end of this one.
+            cursor.path[branch].index = next;
+            cursor.ahead.clear();
+            cursor.leaves_in_row = 0;
+            return Ok(Some(sum));
         }
-        let Some(sum) = sums.find(id) else { return Ok(None) };
-        // The path keeps the earlier leaf, whose end is now the end of this one.
-        parent.index = next;
-        ahead.clear();
-        *leaves_in_row = 0;
+        let page = cursor.next_child(branch, next)?;
+        let Some(sum) = cursor.snapshot.store().leaf_sums.record(&page) else { return Ok(None) };
+        cursor.enter(branch, next, page, End::Last)?;
+        cursor.leaves_in_row = cursor.leaves_in_row.saturating_add(1);
         Ok(Some(sum))
     }
 }

@@ -65,14 +65,14 @@ impl Feeder {
             self.batch.push_back(page);
             return if self.batch_bytes >= BATCH_BYTES { self.pass_on() } else { Some(()) };
         }
-        let mut ahead = Batch::new();
+        let (mut ahead, mut child) = (Batch::new(), Arc::clone(&page));
         for index in 0..page.count() {
-            let id = page.child(index);
             if ahead.is_empty() {
-                ahead = self.snapshot.children_ahead(&page, index);
+                ahead = self.snapshot.children_ahead(&page, index, &child);
             }
-            let child = ahead.pop_front().or_else(|| self.snapshot.page_once(id).ok());
-            self.subtree(child.filter(|_| level < TREE_DEPTH_MAX)?, level + 1)?;
+            let next = ahead.pop_front().or_else(|| self.snapshot.page_once(page.child(index)).ok());
+            child = next.filter(|_| level < TREE_DEPTH_MAX)?;
+            self.subtree(Arc::clone(&child), level + 1)?;
         }
         Some(())
     }

@@ -6,7 +6,7 @@ use os::IgnorePoison;
 
 use crate::{format::PageId, page::Page};
 
-/// Leaves from this page on have no sum, so that the table takes at most 2 MiB.
+/// Leaves from this page on have no sum, so that the table takes at most 3 MiB.
 const PAGES_MAX: PageId = 1 << 18;
 
 /// The polynomial of CRC-32C. As in a CRC, the highest bit is the coefficient of x^0.
@@ -39,11 +39,18 @@ pub struct LeafSum {
     crc: u32,
     /// In bytes; 0 marks an unknown sum in the table.
     len: u32,
+    entries: u16,
 }
 
 impl LeafSum {
-    fn of(bytes: &[u8]) -> Option<LeafSum> {
-        Some(LeafSum { len: u32::try_from(bytes.len()).ok()?, crc: crc32c::crc32c(bytes) })
+    fn of(bytes: &[u8], entries: usize) -> Option<LeafSum> {
+        let (len, entries) = (u32::try_from(bytes.len()).ok()?, u16::try_from(entries).ok()?);
+        Some(LeafSum { crc: crc32c::crc32c(bytes), len, entries })
+    }
+
+    /// The number of keys.
+    pub fn entries(self) -> usize {
+        self.entries.into()
     }
 
     /// The length of the keys and values.
@@ -77,15 +84,17 @@ impl LeafSums {
         self.table().get(id as usize).copied().filter(|sum| sum.len > 0)
     }
 
-    /// Replaces what was known about this page number.
-    pub(crate) fn record(&self, page: &Page) {
-        if LeafSums::has_room_for(page.id()) {
-            let sum = page.entry_bytes().and_then(LeafSum::of).unwrap_or_default();
-            let (mut table, index) = (self.table(), page.id() as usize);
-            let len = table.len().max(index + 1);
-            table.resize(len, LeafSum::default());
-            table[index] = sum;
+    /// Replaces what was known about this page number. Returns the sum, if the page is a leaf that can have one.
+    pub(crate) fn record(&self, page: &Page) -> Option<LeafSum> {
+        if !LeafSums::has_room_for(page.id()) {
+            return None;
         }
+        let sum = page.entry_bytes().and_then(|bytes| LeafSum::of(bytes, page.count()));
+        let (mut table, index) = (self.table(), page.id() as usize);
+        let len = table.len().max(index + 1);
+        table.resize(len, LeafSum::default());
+        table[index] = sum.unwrap_or_default();
+        sum
     }
 }
 
@@ -98,7 +107,7 @@ mod tests {
         let bytes: Vec<u8> = (0..300_000_u32).map(|n| (n.wrapping_mul(n) >> 3) as u8).collect();
         for len in (0..70).chain([4095, 4096, 65_537, bytes.len()]) {
             for crc in [0, 1, 0x8000_0000, 0xdead_beef] {
-                let appended = LeafSum::of(&bytes[..len]).unwrap().append_to(crc);
+                let appended = LeafSum::of(&bytes[..len], 1).unwrap().append_to(crc);
                 assert_eq!(appended, crc32c::crc32c_append(crc, &bytes[..len]), "{len} bytes after {crc:x}");
             }
         }

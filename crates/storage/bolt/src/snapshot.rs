@@ -17,9 +17,9 @@ use crate::{
     store::Store,
 };
 
-/// Maximum number of leaves that are read together. They share a buffer, so holding on to one value keeps all
-/// these leaves in memory.
-const READ_AHEAD_PAGES: usize = 16;
+/// Maximum number of pages that are read together. They share a buffer, so holding on to one value keeps all
+/// these pages in memory.
+const READ_AHEAD_PAGES: u64 = 16;
 
 /// One committed state of the database.
 ///
@@ -195,15 +195,20 @@ impl Snapshot {
     }
 
     /// The children of `parent` from `index` on, as far as they are neighbours in the file; see
-    /// [`Store::load_neighbours`]. Reading ahead is skipped for a single page.
-    pub(crate) fn children_ahead(&self, parent: &Page, index: usize) -> VecDeque<Arc<Page>> {
-        let id = parent.child(index);
-        let later = (index..parent.count()).take(READ_AHEAD_PAGES).zip(id..);
-        let count = later.take_while(|(index, next)| parent.child(*index) == *next).count() as u64;
-        if count < 2 {
+    /// [`Store::load_neighbours`]. Only a child's own header has its length, so they are taken to be no longer than
+    /// `earlier`, the page that was read before them. Reading ahead is skipped for a single child.
+    pub(crate) fn children_ahead(&self, parent: &Page, index: usize, earlier: &Page) -> VecDeque<Arc<Page>> {
+        let Pinned { store, meta, .. } = &*self.pinned;
+        let (start, pages) = (parent.child(index), earlier.run(store.page_size).len);
+        let follows = |next: &usize| {
+            let (before, id) = (parent.child(next - 1), parent.child(*next));
+            before < id && id <= before + pages && id + pages <= start + READ_AHEAD_PAGES
+        };
+        let Some(last) = (index + 1..parent.count()).take_while(follows).last() else {
             return VecDeque::new();
-        }
-        self.pinned.store.load_neighbours(Run { start: id, len: count }, self.pinned.meta.high_water)
+        };
+        let run = Run { start, len: (parent.child(last) + pages).min(meta.high_water) - start };
+        store.load_neighbours(run, (index..=last).map(|index| parent.child(index)), meta.high_water)
     }
 
     pub(crate) fn root_page(&self, root: &BucketRoot) -> Result<Arc<Page>, BoltError> {

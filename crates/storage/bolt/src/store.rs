@@ -164,20 +164,29 @@ impl Store {
         Ok(page)
     }
 
-    /// Consecutive pages without overflow pages, read at once as parts of one buffer, bypassing the cache.
-    /// Ends before the first page that is not valid; loading that one separately returns the error.
-    pub(crate) fn load_neighbours(&self, run: Run, high_water: PageId) -> VecDeque<Arc<Page>> {
-        let Ok(bytes) = self.read_verified(run, high_water) else { return VecDeque::new() };
+    /// The pages `ids`, which begin within `run`, read at once as parts of one buffer, bypassing the cache. What lies
+    /// between them may be free, and is ignored. Ends before the first page that is not valid or does not end within
+    /// `run`; loading that one separately returns any error.
+    pub(crate) fn load_neighbours(
+        &self,
+        run: Run,
+        ids: impl Iterator<Item = PageId>,
+        high_water: PageId,
+    ) -> VecDeque<Arc<Page>> {
+        let Ok((bytes, versions)) = self.file.read_run(run, self.page_size) else { return VecDeque::new() };
         let bytes = Bytes::from(bytes);
         let page = |id: PageId| {
-            let start = (id - run.start) as usize * self.page_size;
-            let bytes = bytes.slice(start..start + self.page_size);
-            let single = PageHeader::read(&bytes).overflow == 0;
-            let page = single.then(|| Page::parse(id, bytes, high_water).ok()).flatten()?;
+            let first = (id - run.start) as usize;
+            let rest = &bytes[first * self.page_size..];
+            // The header is not verified yet, but its page is among those that are.
+            let pages = self.run_len(id, &rest[..self.page_size], high_water).ok()?;
+            let own = rest.get(..pages as usize * self.page_size)?;
+            self.verify(id, own, versions.get(first..).unwrap_or_default()).ok()?;
+            let page = Page::parse(id, bytes.slice_ref(own), high_water).ok()?;
             self.learn(&page);
             Some(Arc::new(page))
         };
-        (run.start..run.end()).map_while(page).collect()
+        ids.map_while(page).collect()
     }
 
     /// Length in pages of the run that starts with `head`, the verified page `id`.

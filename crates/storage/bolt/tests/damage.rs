@@ -76,6 +76,33 @@ fn no_flipped_bit_gives_a_wrong_answer() {
 }
 
 #[test]
+fn long_leaves_are_read_together_and_each_page_is_verified() {
+    const LEAVES: u64 = 40;
+    let disk = disk();
+    let mut db = open(&disk, &opts());
+    let mut model = Model::new();
+    (0..LEAVES).for_each(|n| put(&mut db, &mut model, "key", &appended_key(n), &value(n, 3000)));
+    db.commit().unwrap();
+    let reads = disk.read_count();
+    assert!(contents(&db.snapshot()) == model);
+    assert!(disk.read_count() - reads < LEAVES, "{} reads", disk.read_count() - reads);
+
+    let mut damaged = 0;
+    for page in 2..db.size() / PAGE_SIZE as u64 {
+        let bit = (page * PAGE_SIZE as u64 + 500) * 8;
+        disk.flip_bit(Path::new(DB_PATH), bit).unwrap();
+        match try_contents(&db.snapshot()) {
+            Ok(found) => assert!(found == model, "page {page}"),
+            Err(error) => {
+                damaged += u64::from(matches!(error, BoltError::Damaged { page: at, .. } if at == page))
+            }
+        }
+        disk.flip_bit(Path::new(DB_PATH), bit).unwrap();
+    }
+    assert!(damaged >= 3 * LEAVES, "{damaged}");
+}
+
+#[test]
 fn a_sweep_finds_the_flipped_bits_that_a_check_finds() {
     let (disk, _) = sample();
     let len = disk.contents(Path::new(DB_PATH)).unwrap().len() as u64;

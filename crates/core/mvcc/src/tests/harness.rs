@@ -28,7 +28,7 @@ pub(super) struct Harness {
     /// The model at the last commit of the backend, to which a crash returns.
     durable: Model,
     /// The job that a compaction has returned.
-    job: Option<Box<HashJob>>,
+    pub(super) job: Option<Box<HashJob>>,
     /// Hashes that must be stored, by revision: the hashes of compactions that began while no other was running.
     hashes: BTreeMap<i64, u32>,
 }

@@ -228,6 +228,25 @@ fn a_wide_key_space_splits_and_joins_nodes() {
     assert_eq!(harness.store.count(&KeyRange::all(), 0).unwrap(), left);
 }
 
+#[test]
+fn the_hash_of_a_compaction_reads_no_leaf_whose_rows_are_all_left_out() {
+    const KEYS: u64 = 100;
+    let mut harness = Harness::new();
+    (0..KEYS).for_each(|key| _ = harness.put(&key.to_string(), &"v".repeat(20_000)));
+    harness.commit();
+    harness.compact(harness.store.revision()).unwrap();
+    harness.settle();
+    (0..KEYS).filter(|key| key % 10 != 0).for_each(|key| _ = harness.delete(&key.to_string()));
+    harness.commit();
+    harness.compact(harness.store.revision()).unwrap();
+    while harness.job.is_none() {
+        harness.step(100);
+    }
+    let before = harness.disk.read_count();
+    harness.run_job();
+    assert!(harness.disk.read_count() - before < KEYS / 2, "{} reads", harness.disk.read_count() - before);
+}
+
 /// Values of up to a few pages, so that most leaves are summed, rewritten, freed and used again.
 #[test]
 fn the_hash_of_a_compaction_is_right_without_reading_unchanged_leaves() {
