@@ -57,22 +57,12 @@ fn security_schemes() -> Value {
     json!({"BearerToken": {"type": "apiKey", "name": "authorization", "in": "header"}})
 }
 
-/// The text of a JSON object, written member by member.
-#[derive(Default)]
-struct Members(Vec<String>);
-
-impl Members {
-    fn push(&mut self, name: &str, value: &Value) {
-        self.0.push(format!("{}:{value}", Value::from(name)));
+/// Appends a member to a text that ends within a JSON object.
+fn push_member(text: &mut Vec<u8>, name: &str, value: &Value) {
+    if !text.ends_with(b"{") {
+        text.push(b',');
     }
-}
-
-impl std::fmt::Display for Members {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("{")?;
-        for (at, member) in self.0.iter().enumerate() {
-            write!(formatter, "{}{member}", if at == 0 { "" } else { "," })?;
-        }
-        formatter.write_str("}")
-    }
+    kube_json::write_string(name, text);
+    text.push(b':');
+    value.write(text);
 }

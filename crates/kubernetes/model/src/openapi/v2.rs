@@ -6,11 +6,11 @@ use kube_json::{Value, json};
 
 pub use super::foreign::Foreign;
 use super::{
-    Dialect, Members,
+    Dialect,
     built_in::BuiltIn,
     custom,
     gnostic::{self, Part},
-    info, paths, security_schemes,
+    info, paths, push_member, security_schemes,
 };
 use crate::catalog::Catalog;
 
@@ -28,15 +28,14 @@ pub fn wants_protobuf(accept: &str) -> bool {
 
 /// The document as JSON.
 pub fn document(catalog: &Catalog, foreign: &[&Foreign]) -> Vec<u8> {
-    let mut paths = Members::default();
-    let mut definitions = Members::default();
-    each_part(catalog, foreign, &mut |part, name, value| match part {
-        Part::Path => paths.push(name, value),
-        Part::Definition => definitions.push(name, value),
-    });
     let head = head().to_string();
-    let head = head.strip_suffix('}').unwrap_or_default();
-    format!(r#"{head},"paths":{paths},"definitions":{definitions}}}"#).into_bytes()
+    let mut paths = format!(r#"{},"paths":{{"#, head.strip_suffix('}').unwrap_or_default()).into_bytes();
+    let mut definitions = br#"},"definitions":{"#.to_vec();
+    each_part(catalog, foreign, &mut |part, name, value| match part {
+        Part::Path => push_member(&mut paths, name, value),
+        Part::Definition => push_member(&mut definitions, name, value),
+    });
+    [&paths[..], &definitions, b"}}"].concat()
 }
 
 /// The document in protobuf.

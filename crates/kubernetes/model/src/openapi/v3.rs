@@ -3,7 +3,7 @@
 use crypto::digest;
 use kube_json::{Map, Value, json};
 
-use super::{Dialect, Members, built_in::BuiltIn, custom, info, paths, security_schemes};
+use super::{Dialect, built_in::BuiltIn, custom, info, paths, push_member, security_schemes};
 use crate::{
     catalog::{Catalog, Schema, Version},
     release::Release,
@@ -50,19 +50,19 @@ pub fn hash(version: &Version) -> String {
 /// many times the memory of its text.
 pub fn document(group: &str, version: &Version) -> Vec<u8> {
     let mut types = BuiltIn::new(Dialect::V3);
-    let mut items = Members::default();
-    paths::each(group, version, &mut types, &mut |path, item| items.push(&path, &item));
-    let mut schemas = Members::default();
+    let mut text = format!(r#"{{"openapi":"3.0.0","info":{},"paths":{{"#, info()).into_bytes();
+    paths::each(group, version, &mut types, &mut |path, item| push_member(&mut text, &path, &item));
+    text.extend_from_slice(br#"},"components":{"schemas":{"#);
     for resource in &version.resources {
-        custom::schemas(resource, &mut types).iter().for_each(|(name, schema)| schemas.push(name, schema));
+        for (name, schema) in custom::schemas(resource, &mut types) {
+            push_member(&mut text, &name, &schema);
+        }
     }
     while let Some((name, schema)) = types.next_schema() {
-        schemas.push(&name, &schema);
+        push_member(&mut text, &name, &schema);
     }
-    let info = info();
-    let security = security_schemes();
-    format!(
-        r#"{{"openapi":"3.0.0","info":{info},"paths":{items},"components":{{"schemas":{schemas},"securitySchemes":{security}}}}}"#
-    )
-    .into_bytes()
+    text.push(b'}');
+    push_member(&mut text, "securitySchemes", &security_schemes());
+    text.extend_from_slice(b"}}");
+    text
 }
