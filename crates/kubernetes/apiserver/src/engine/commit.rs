@@ -155,6 +155,7 @@ pub(super) async fn put(
             Err(error) => return Err(error.into()),
         }
     };
+    call.engine.survey.note_own_write(call.resource, revision);
     call.engine.readiness.wait_until_applied(call.resource, revision).await;
     meta_mut(&mut object).resource_version().set(&revision.to_string());
     Ok(Stored::Written(object))

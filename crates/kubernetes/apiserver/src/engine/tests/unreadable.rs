@@ -82,6 +82,24 @@ async fn a_damaged_rule_refuses_until_it_is_deleted() {
 }
 
 #[tokio::test]
+async fn the_survey_skips_only_the_revisions_that_this_server_has_written() {
+    let api = Api::start().await;
+    let path = format!("{MAPS}/a");
+    let (resource, key) = api.locate(&path);
+    api.ok("POST", MAPS, &map("a")).await;
+    for is_own in [false, true] {
+        api.overwrite(&path, b"damaged").await;
+        let revision = api.0.store.get(&key).await.unwrap().unwrap().mod_revision;
+        let survey = crate::survey::Survey::default();
+        survey.note_own_write(
+            &resource,
+            if is_own { revision } else { kube_storage::Revision(revision.0 - 1) },
+        );
+        assert_eq!(survey.update(&api.0.cluster, [&resource].into_iter()).is_empty(), is_own);
+    }
+}
+
+#[tokio::test]
 async fn everything_heals_when_the_key_service_recovers() {
     let plugin = Fake::default();
     plugin.set(&["one"]);
