@@ -1,6 +1,12 @@
 //! The keys of the earlier state, from a backup, from the cluster's own history, or from before some deletions.
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    cell::Cell,
+    collections::{HashMap, HashSet},
+    future::poll_fn,
+    pin::pin,
+    task::Poll,
+};
 
 use bytes::Bytes;
 use client::{Client, Pages, Reason};
@@ -168,26 +174,32 @@ pub(super) async fn read_rows<H: History>(
 }
 
 /// Finds a number of versions that were the newest of their keys at a revision, or came later. `is_wanted` accepts each
-/// of them only once.
+/// of them only once. Most are at the beginning of the history, and the reading ends with the last of them.
 async fn read_versions<H: History>(
     history: &mut H,
     ranges: &[KeyRange],
     revision: i64,
-    mut missing: usize,
+    count: usize,
     mut is_wanted: impl FnMut(&KeyValue) -> bool,
     visit: &mut dyn FnMut(KeyValue) -> Result<()>,
 ) -> std::result::Result<(), H::Error> {
+    let missing = Cell::new(count);
     for range in ranges {
         let mut hear = |event| match event {
             Event::Version(version) if version.change == Change::Written && is_wanted(&version.pair) => {
-                missing -= 1;
+                missing.update(|missing| missing - 1);
                 Ok(visit(version.pair)?)
             }
             _ => Ok(()),
         };
-        history.read(range, Since::Revision(revision + 1), &mut hear).await?;
+        let mut reading = pin!(history.read(range, Since::Revision(revision + 1), &mut hear));
+        poll_fn(|context| match reading.as_mut().poll(context) {
+            Poll::Pending if missing.get() == 0 => Poll::Ready(Ok(())),
+            polled => polled,
+        })
+        .await?;
     }
-    if missing == 0 { Ok(()) } else { Err(lacking().into()) }
+    if missing.get() == 0 { Ok(()) } else { Err(lacking().into()) }
 }
 
 /// Explains why the cluster has refused to read at a revision.
@@ -201,5 +213,41 @@ pub fn not_in_history(revision: i64, error: client::Error) -> Error {
             Error::Missing(format!("the cluster has not reached revision {revision}"))
         }
         _ => Error::Cluster(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+
+    use super::*;
+    use crate::history::{Version, When};
+
+    /// A history that has one version, and then never ends.
+    struct Endless;
+
+    impl History for Endless {
+        type Error = Error;
+
+        async fn read(
+            &mut self,
+            _: &KeyRange,
+            _: Since,
+            visit: &mut dyn FnMut(Event) -> Result<()>,
+        ) -> Result<()> {
+            let pair = KeyValue::default();
+            visit(Event::Version(Version { pair, change: Change::Written, when: When::Unknown }))?;
+            std::future::pending().await
+        }
+    }
+
+    #[test]
+    fn the_reading_ends_with_the_last_wanted_version() {
+        for (count, ends) in [(1, true), (2, false)] {
+            let (mut history, ranges, mut visit) = (Endless, [KeyRange::new("a", "b")], |_| Ok(()));
+            let reading = pin!(read_versions(&mut history, &ranges, 1, count, |_| true, &mut visit));
+            let polled = reading.poll(&mut Context::from_waker(Waker::noop()));
+            assert_eq!(matches!(polled, Poll::Ready(Ok(()))), ends, "{polled:?}");
+        }
     }
 }
