@@ -24,6 +24,8 @@ use crate::{
 
 /// Size of the page cache. It is small because most pages are read only once.
 const CACHE_BYTES: usize = 32 << 20;
+/// A new database commits after this many bytes of rows. They wait in memory, and a commit needs as much again.
+pub(crate) const COMMIT_BYTES: usize = 4 << 20;
 
 fn damaged(path: &Path) -> impl Fn(BoltError) -> Error {
     let path = path.display().to_string();

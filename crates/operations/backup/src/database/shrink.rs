@@ -6,11 +6,9 @@ use bytes::Bytes;
 use snapshots::{LocalFile, ledger::Entry};
 use types::bucket;
 
-use super::compact::broken;
+use super::{COMMIT_BYTES, compact::broken};
 use crate::error::{Result, file};
 
-/// The database commits after this many bytes.
-const COMMIT_BYTES: usize = 64 << 20;
 /// Maximum number of pages that one commit moves.
 const STEP_PAGES: u64 = 1024;
 /// A file is rewritten if more than one part in this many is free.
@@ -43,12 +41,16 @@ fn copy(old: &Db, new: &mut Db, kept: &[Entry]) -> std::result::Result<(), BoltE
         let mut rows = old.snapshot().cursor(&String::from_utf8_lossy(&name))?;
         let mut kept = kept.iter();
         loop {
+            let mut next = rows.next_ref()?;
             if name == bucket::KEY {
-                // Leaves that have only superseded rows are not read.
-                let Some(row) = kept.next() else { break };
-                rows.seek(&row.name())?;
+                let Some(wanted) = kept.next().map(Entry::name) else { break };
+                // Leaves that have only superseded rows are not read. A seek for every row would prevent reading ahead.
+                if next.is_none_or(|(key, _)| key != wanted) {
+                    rows.seek(&wanted)?;
+                    next = rows.next_ref()?;
+                }
             }
-            let Some((key, value)) = rows.next_ref()? else { break };
+            let Some((key, value)) = next else { break };
             waiting += key.len() + value.len();
             new.change(&name, Bytes::copy_from_slice(key), Some(Bytes::copy_from_slice(value)))?;
             if waiting >= COMMIT_BYTES {

@@ -12,7 +12,10 @@ use types::{Revision, Write, bucket};
 use crate::{
     Fork, HashRecord, Record, Time,
     archive::Archive,
-    database::compact::{broken, compact},
+    database::{
+        COMMIT_BYTES,
+        compact::{broken, compact},
+    },
     decide::{
         catalogue::Choice,
         names::{DeltaName, Name},
@@ -20,9 +23,6 @@ use crate::{
     },
     error::{Error, Result},
 };
-
-/// The database commits after this many bytes of changes. They wait in memory, and a commit needs as much again.
-const COMMIT_BYTES: usize = 8 << 20;
 
 /// The information in deltas other than changes.
 #[derive(Debug, Default)]
