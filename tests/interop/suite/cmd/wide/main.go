@@ -6,7 +6,8 @@
 // Each group runs four times: for Mainstay and for the peer, on a small input and on one ten times larger. A row counts the
 // servers and commands that do the work, but not this program. It ends when the servers are quiet, so work that they postpone
 // counts too. Where Mainstay has no peer, the row names its baseline after "vs". Replies are checked, so that a failure cannot
-// pass for speed. After a row has failed, the next one runs. After a failure between rows, the next group runs.
+// pass for speed. After a row has failed, the next one runs. After a failure between rows, or after ten minutes, the next
+// side, size or group runs.
 //
 // The exit code is 1 if a row has failed, or if the ratios miss the goal in table.go.
 // It needs Linux, gzip, sha256sum, cp, about 5 GB below TMPDIR, and 3 GB of memory.

@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"syscall"
+	"time"
 
 	etcd "go.etcd.io/etcd/client/v3"
 )
@@ -42,6 +44,8 @@ func join(r *run, m *member, c *etcd.Client, size string, n int) {
 	joiner := r.plan("joiner", "")
 	joiner.flags = fmt.Sprintf("--initial-cluster m=%s,joiner=%s --initial-cluster-state existing", m.peer, joiner.peer)
 	var id uint64
+	// etcd accepts connections before it has joined, and may never answer them.
+	impatient := &http.Client{Timeout: 5 * time.Second}
 	r.measure("a member joins, small keys", size, func() {
 		r.until("the addition", func() bool {
 			return succeeds(func() { id = must(c.MemberAddAsLearner(r.ctx, []string{joiner.peer})).Member.ID })
@@ -50,7 +54,7 @@ func join(r *run, m *member, c *etcd.Client, size string, n int) {
 		r.until("the joiner's last key", func() bool {
 			request := fmt.Sprintf(`{"key":%q,"serializable":true,"count_only":true}`, base64Text(key(n-1)))
 			return succeeds(func() {
-				expect("found", strings.Contains(string(call(web, "POST", joiner.url+"/v3/kv/range", request)), `"count":"1"`), true)
+				expect("found", strings.Contains(string(call(impatient, "POST", joiner.url+"/v3/kv/range", request)), `"count":"1"`), true)
 			})
 		})
 		r.flush()

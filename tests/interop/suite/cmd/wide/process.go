@@ -40,8 +40,10 @@ type proc struct {
 
 // newRun makes a directory in which the programs of one side have upstream's names.
 func newRun(group string, ours, large bool) *run {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	r := &run{group: group, ours: ours, large: large, dir: must(os.MkdirTemp("", "wide")), ctx: ctx, cleanups: []func(){cancel}}
+	// A call without the context would wait for ever at a server that accepts connections and does not answer.
+	context.AfterFunc(ctx, r.kill)
 	for _, name := range []string{"etcd", "etcdctl", "etcdutl", "kube-apiserver", "mainstay", "kubectl"} {
 		target := filepath.Join(*kubeDir, name)
 		if name == "mainstay" || ours && name != "kubectl" {
@@ -65,10 +67,16 @@ func (r *run) close() {
 	for _, cleanup := range r.cleanups {
 		cleanup()
 	}
+	r.kill()
+	os.RemoveAll(r.dir)
+}
+
+func (r *run) kill() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, p := range r.procs {
 		p.stop(syscall.SIGKILL)
 	}
-	os.RemoveAll(r.dir)
 }
 
 func (r *run) address() string { return fmt.Sprint("127.0.0.1:", must(starter.KeepPort(r))) }
@@ -85,6 +93,7 @@ func (r *run) write(name, text string) { check(os.WriteFile(r.path(name), []byte
 
 // spawn starts a line of words. A last word ">FILE" receives the standard output.
 func (r *run) spawn(line string) *proc {
+	check(r.ctx.Err())
 	words := strings.Fields(line)
 	if _, err := os.Lstat(r.path(words[0])); err == nil {
 		words[0] = r.path(words[0])
