@@ -16,7 +16,10 @@ import (
 const worstRatio, usualRatio = 1, 0.5
 
 // exemptions names the rows that are bound by the same work on both sides, and that work. The goal leaves them out.
-var exemptions = map[string]string{"first login": "both sides compute the same bcrypt hash"}
+var exemptions = map[string]string{
+	"first login":          "both sides compute the same bcrypt hash",
+	"etcd gateway, ranges": "both sides let the kernel splice the same bytes between sockets",
+}
 
 // A result is one kind of work on both sides. Its ratios are 0 at a size that lacks a side.
 type result struct {
