@@ -27,7 +27,7 @@ func maintain(r *run, m *member, shape, size string, n int) {
 	r.remove("restored")
 	m.aside = false
 
-	if shape == "small keys" { // with 1 GB, etcd's joiner has spun for minutes on "too many requests"
+	if shape == "small keys" {
 		join(r, m, c, size, n)
 	}
 	r.measure("compact, nothing to remove, "+shape, size, func() { must(c.Compact(r.ctx, r.revision(c), etcd.WithCompactPhysical())); r.flush() })
@@ -44,14 +44,15 @@ func join(r *run, m *member, c *etcd.Client, size string, n int) {
 	joiner := r.plan("joiner", "")
 	joiner.flags = fmt.Sprintf("--initial-cluster m=%s,joiner=%s --initial-cluster-state existing", m.peer, joiner.peer)
 	var id uint64
-	// etcd accepts connections before it has joined, and may never answer them.
-	impatient := &http.Client{Timeout: 5 * time.Second}
+	// After a snapshot, etcd's joiner spins on "too many requests", and answers nobody, until the next write.
+	impatient := &http.Client{Timeout: 100 * time.Millisecond}
 	r.measure("a member joins, small keys", size, func() {
 		r.until("the addition", func() bool {
 			return succeeds(func() { id = must(c.MemberAddAsLearner(r.ctx, []string{joiner.peer})).Member.ID })
 		})
 		joiner.launch()
 		r.until("the joiner's last key", func() bool {
+			must(c.Put(r.ctx, "x", ""))
 			request := fmt.Sprintf(`{"key":%q,"serializable":true,"count_only":true}`, base64Text(key(n-1)))
 			return succeeds(func() {
 				expect("found", strings.Contains(string(call(impatient, "POST", joiner.url+"/v3/kv/range", request)), `"count":"1"`), true)
