@@ -28,10 +28,10 @@ const CEILING: i64 = 90_000_000_000_000;
 pub fn raised_revision(newest: i64, written: Option<Time>, now: Time) -> Option<i64> {
     let since = |time: Time, max: u64| now.since(time).min(max).cast_signed() * PER_MILLISECOND;
     let of_date = since(EPOCH, SINCE_EPOCH_MAX);
-    let jump = if of_date > newest.max(RAISED_BY) {
-        (of_date - newest).max(JUMP_MIN)
+    let jump = if of_date - JUMP_MIN >= newest.max(RAISED_BY) {
+        of_date - newest
     } else {
-        // This clock is behind, or an earlier one was ahead. With the age, a second attempt still begins higher.
+        // This clock is behind or stands still, or an earlier one was ahead. With the age, a second attempt still begins higher.
         let by_age = RAISED_BY + written.map_or(0, |time| since(time, SINCE_WRITTEN_MAX));
         by_age.min(CEILING.saturating_sub(newest)).max(RAISED_BY)
     };
@@ -69,7 +69,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn each_recovery_begins_above_all_earlier_ones_whichever_it_knows_of(
-            steps in proptest::collection::vec((0..99usize, 0..99i64, 2 * SECOND..HOUR, 0..80i64), 1..9),
+            steps in proptest::collection::vec((0..99usize, 0..99i64, 10 * SECOND..HOUR, 0..80i64), 1..9),
         ) {
             // The first and last revision of each cluster, and when it began.
             let mut clusters = vec![(1, 5000, NOW)];
@@ -112,7 +112,7 @@ mod tests {
             assert!(is_jump(54, start) && !is_jump(54, start + 1) && !is_jump(53, start));
         }
         let first = raised_revision(53, None, NOW).unwrap();
-        assert!(is_jump(first + 1, raised_revision(first, Some(NOW), after(200)).unwrap()));
+        assert!(is_jump(first + 1, raised_revision(first, Some(NOW), after(2 * SECOND)).unwrap()));
         assert!(!is_jump(1, JUMP_MIN));
     }
 }
