@@ -140,7 +140,7 @@ fn each_run_runs_every_lane() {
 
 #[test]
 fn a_lane_that_has_failed_or_panicked_fails_the_run() {
-    for (cause, lane) in [("fail", "simulator"), ("fail", "page"), ("panic", "store")] {
+    for (cause, lane) in [("fail", "simulator"), ("fail", "web-page"), ("panic", "store")] {
         let repository = Repository::new();
         repository.write(&format!("../{cause}-{lane}"), "");
         let run = repository.run(".ci/run");

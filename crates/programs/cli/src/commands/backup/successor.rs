@@ -152,9 +152,12 @@ fn id(text: &str) -> Done<ClusterId> {
 
 fn later(context: &Context, location: &str) -> Advice {
     // A backup that was read with a key is encrypted, and stays so.
-    let key = context.flags.optional(flag::KEY_FILE).filter(|file| !file.is_empty());
-    let key = key.map(|file| format!(" --encrypt-to {}", quoted(file))).unwrap_or_default();
-    advice!("once it runs, `{}`", mainstay!("backup now --to {} --take-over{key}", quoted(location)))
+    let location = quoted(location);
+    let confirm = match context.flags.optional(flag::KEY_FILE).filter(|file| !file.is_empty()) {
+        Some(file) => mainstay!("backup now --to {location} --take-over --encrypt-to {}", quoted(file)),
+        None => mainstay!("backup now --to {location} --take-over"),
+    };
+    advice!("once it runs, `{}`", confirm)
 }
 
 fn remind(context: &Context, location: &str) {
