@@ -76,7 +76,7 @@ fn date(text: &str, here: &ZonedDateTime) -> Option<TypedTime> {
             // The web UI's month, in British English.
             "sept" => words.push("sep"),
             _ if let (None, Some(offset)) = (named_offset, zone_offset(word, here)) => {
-                named_offset = Some(offset)
+                named_offset = Some(offset);
             }
             _ => words.push(word),
         }
