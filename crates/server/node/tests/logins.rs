@@ -14,7 +14,7 @@ use node::{
 use proto::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
     AuthUserDeleteRequest, AuthUserGrantRoleRequest, AuthUserListRequest, LeaseGrantRequest, PutRequest,
-    RangeRequest, SnapshotRequest, WatchCreateRequest, WatchRequest, WatchResponse,
+    RangeRequest, SnapshotRequest, StatusRequest, WatchCreateRequest, WatchRequest, WatchResponse,
     watch_request::RequestUnion,
 };
 use vfs::SimDisk;
@@ -287,7 +287,7 @@ fn a_member_that_is_behind_refuses_the_old_password_and_accepts_the_new_one() {
     let (with_old, with_new) = (grant(old.clone()), grant(signed(&ahead)));
     let set_again = behind.auth(old.clone(), new_password(FIRST_HASH));
     // It has received the calls above, and needs no quorum for this one.
-    run(&behind, behind.snapshot(old, SnapshotRequest {})).unwrap();
+    run(&behind, behind.status(old, StatusRequest {})).unwrap();
     network.mend(follower.id);
     assert_eq!(run(&behind, set_again).err(), Some(Error::InvalidToken));
     assert_eq!(run(&behind, with_old).err(), Some(Error::InvalidToken));
