@@ -1,4 +1,4 @@
-//! A checkpoint of the key index, with which a start reads only the newest rows (docs/format/index.md).
+//! A checkpoint of the key index, with which a start reads only the newest rows (docs/format/checkpoint.md).
 //!
 //! It is one file of *segments*. The first, the *base*, has all changes up to some revision. Each later one has the
 //! changes up to a later revision, so it costs only as much as was written. A segment is listed from the live index in

@@ -160,7 +160,7 @@ mod tests {
             match pods.write(number) {
                 Write::Put(pod) => *puts.entry(pod).or_default() += 1,
                 Write::Delete(pod) => {
-                    assert!(puts.remove(&pod).is_some_and(|puts| puts == 5 || pod < pods.count))
+                    assert!(puts.remove(&pod).is_some_and(|puts| puts == 5 || pod < pods.count));
                 }
             }
         }
