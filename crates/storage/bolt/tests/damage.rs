@@ -94,7 +94,7 @@ fn long_leaves_are_read_together_and_each_page_is_verified() {
         match try_contents(&db.snapshot()) {
             Ok(found) => assert!(found == model, "page {page}"),
             Err(error) => {
-                damaged += u64::from(matches!(error, BoltError::Damaged { page: at, .. } if at == page))
+                damaged += u64::from(matches!(error, BoltError::Damaged { page: at, .. } if at == page));
             }
         }
         disk.flip_bit(Path::new(DB_PATH), bit).unwrap();
