@@ -20,7 +20,7 @@ use tokio::{
 
 use super::{
     Plan, Run,
-    objects::{self, EVENTS_PER_LEASE, Kind, Objects, Write},
+    objects::{self, Kind, Objects, Write},
 };
 use crate::{
     alarm::Alarm,
@@ -98,6 +98,9 @@ impl ApiServer {
         let (Write::Put(number) | Write::Delete(number)) = write;
         let (key, unknown) = (objects.key(number), Cell::new(0));
         let revision = objects.revision(number).unwrap_or(&unknown);
+        if objects.kind == Kind::Event {
+            self.grant(objects, number).await?;
+        }
         loop {
             let mut txn = update(key.clone(), revision.get(), objects.value(due));
             let operation = &mut txn.success[0].request;
@@ -121,10 +124,15 @@ impl ApiServer {
         }
     }
 
-    /// Grants the lease of the event with this number.
+    /// Grants the lease of the event with this number, unless it exists. Later events wait, however long a fault lasts.
     async fn grant(&self, events: &Objects, number: u64) -> Result<()> {
-        let grant = pb::LeaseGrantRequest { id: events.lease(number), ttl: events.ttl(number) };
-        self.call("/etcdserverpb.Lease/LeaseGrant", &grant, "lease already exists").await.map(drop)
+        let mut granted = events.granted.lock().await;
+        while *granted < events.lease(number) {
+            let grant = pb::LeaseGrantRequest { id: *granted + 1, ttl: events.ttl(number) };
+            self.call("/etcdserverpb.Lease/LeaseGrant", &grant, "lease already exists").await?;
+            *granted += 1;
+        }
+        Ok(())
     }
 
     /// Watches one kind without previous values, as Kubernetes 1.38 does, and resumes when its member is stopped.
@@ -177,11 +185,6 @@ impl ApiServer {
 }
 
 async fn fill(servers: &[Rc<ApiServer>], objects: &Rc<Objects>) -> Result<()> {
-    if objects.kind == Kind::Event {
-        for number in (0..objects.count + 2 * EVENTS_PER_LEASE).step_by(EVENTS_PER_LEASE as usize) {
-            servers[0].grant(objects, number).await?;
-        }
-    }
     let mut writers = JoinSet::new();
     for (first, server) in (0..FILLING).zip(servers.iter().cycle()) {
         let (objects, server) = (Rc::clone(objects), Rc::clone(server));
@@ -240,10 +243,6 @@ pub(super) async fn drive(plan: &Plan, targets: Vec<Target>, run: Arc<Run>) -> R
             calls.spawn_local(async move {
                 server.write(&objects, objects.write(number), Some(due)).await?;
                 server.run.record(due, |minute| minute.writes.add(begun.elapsed().saturating_sub(due)));
-                let event = objects.count + number;
-                if objects.kind == Kind::Event && event.is_multiple_of(EVENTS_PER_LEASE) {
-                    server.grant(&objects, event + EVENTS_PER_LEASE).await?;
-                }
                 Ok(())
             });
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::Plan;
 
 /// So many events share a lease.
-pub(super) const EVENTS_PER_LEASE: u64 = 1000;
+const EVENTS_PER_LEASE: u64 = 1000;
 const EVENT_SECONDS: u64 = 3600;
 /// A pod is created, updated four times, and deleted.
 const WRITES_PER_POD: u64 = 6;
@@ -31,6 +31,8 @@ pub(super) struct Objects {
     bytes: usize,
     /// The revision that each object is known to have. Numbers share a place only after the earlier object is gone.
     revisions: Vec<Cell<i64>>,
+    /// The newest lease that has been granted.
+    pub(super) granted: tokio::sync::Mutex<i64>,
 }
 
 /// A write of the object with this number.
@@ -60,6 +62,7 @@ pub(super) fn all(plan: &Plan) -> Vec<Objects> {
             rate,
             bytes,
             revisions: vec![Cell::new(0); places],
+            granted: Default::default(),
         })
     };
     kinds.into_iter().filter_map(objects).collect()
@@ -133,7 +136,7 @@ impl Objects {
 
     /// The TTL for the lease of an event. Those that exist at first expire at the rate at which new ones are written.
     pub(super) fn ttl(&self, number: u64) -> i64 {
-        // A lease must outlast the writes of its events, and is granted ahead of them.
+        // A lease must outlast the writes of its events, even if a fault delays them.
         30 + ((number.min(self.count) + 2 * EVENTS_PER_LEASE) as f64 / self.rate) as i64
     }
 }
