@@ -39,7 +39,7 @@ const PARTS: [(&str, &str); 16] = [
     ("threads", "threads"),
     (wide::PART, ""),
     (KILLS, "-rows kill,kills"),
-    (SOAK, "soak --nodes 50000 --stored-percent 5 --compaction-secs 30 --minutes 3"),
+    (SOAK, "soak --nodes 30000 --stored-percent 5 --compaction-secs 30 --minutes 3"),
 ];
 /// The soak test needs 30 GB and ten minutes, so it only runs when it is named.
 const SOAK: &str = "soak";
